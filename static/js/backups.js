@@ -1,6 +1,7 @@
 // The pages about backups: printing the recovery key, the fields of a target, and the state of a run.
 
 import "./copy.js";
+import { localizeTimes } from "./times.js";
 
 const REFRESH_MS = 3000;
 
@@ -33,6 +34,7 @@ async function followRun() {
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const next = page.getElementById("backup-state");
     if (!next) return;
+    localizeTimes(page);
     state.toggleAttribute("data-running", next.hasAttribute("data-running"));
     for (const id of ["backup-state", "backup-list"]) {
       const [shown, fresh] = [document.getElementById(id), page.getElementById(id)];

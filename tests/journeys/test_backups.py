@@ -31,6 +31,7 @@ class BackupJourney(Journey):
 
         page.get_by_role("link", name="I have saved it").click()
         expect(page.locator("#backup-state")).to_contain_text("Intact")
+        expect(page.locator("#backup-state")).not_to_contain_text("UTC")
         self.assertEqual(len(list(target.glob("backups/*/manifest.json"))), 1)
         self.check_page(admin)
         page.get_by_label("Your copy of the key").fill(key.lower())
