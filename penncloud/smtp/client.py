@@ -25,6 +25,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
+from penncloud.platform.tls.contexts import ssl_reason
 from penncloud.services.mail.transfer_encodings import decode_base64
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.data import DataEncoder
@@ -403,8 +404,11 @@ class ClientSession(smtp.ESMTPClient):
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         super().connectionLost(reason)
         self.connected = False
-        if reason.check(SSL.Error, VerificationError):
-            self._fail("4.7.5", f"TLS failed, or the certificate is not valid: {reason.value}")
+        if reason.check(VerificationError):
+            self._fail("4.7.5", "The certificate is not valid: it is for another name")
+        elif isinstance(reason.value, SSL.Error):
+            cause = ssl_reason(reason.value, "no reason is known")
+            self._fail("4.7.5", f"TLS failed, or the certificate is not valid: {cause}")
         else:
             self._fail("4.4.2", "Connection lost")
 

@@ -179,13 +179,13 @@ class SendingTests(TestCase):
 
     async def test_certificate_of_another_name(self):
         self.serve("other.org")
-        await self.check_waits("certificate")
+        await self.check_waits(r"certificate is not valid: it is for another name \(")
         self.assertEqual((await self.send(mta_sts_ignored=["x.ORG"])).code, 250)
 
     async def test_certificate_of_an_unknown_authority(self):
         self.authority.issue("smtp", "smtp-1")
         self.serve("mx.x.org", TestAuthority(self.mktemp()))
-        await self.check_waits("certificate")
+        await self.check_waits(r"certificate is not valid: certificate verify failed \(")
 
     async def test_forged_mx_record(self):
         self.serve("other.org")

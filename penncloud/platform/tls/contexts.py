@@ -72,14 +72,16 @@ class ReloadingContext(ABC):
         return tuple((each.st_mtime_ns, each.st_ino, each.st_size) for each in found)
 
 
-def ssl_reason(error: BaseException) -> str:
-    """Return the text of OpenSSL's error queue."""
+def ssl_reason(
+    error: BaseException, default: str = "not a valid PEM file, or the key does not match"
+) -> str:
+    """Return the text of OpenSSL's error queue, or `default` if it has none."""
     queue = error.args[0] if error.args else ()
     if isinstance(queue, list | tuple) and queue and isinstance(queue[-1], tuple):
         reasons = [str(entry[-1]) for entry in queue if entry[-1]]
         if reasons:
             return "; ".join(dict.fromkeys(reasons))
-    return "not a valid PEM file, or the key does not match"
+    return default
 
 
 @implementer(IOpenSSLServerConnectionCreator)
