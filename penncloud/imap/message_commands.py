@@ -38,7 +38,7 @@ from penncloud.services.mail.mailbox_cells import SEEN, Entry, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.shared_mailboxes import MailboxAccess
 from penncloud.services.mail.teamwork import changed_by_member
-from penncloud.services.mail.training import marked_as_junk
+from penncloud.services.mail.training import marked_as_junk, stated_as_junk
 
 DELETED: Final = "\\Deleted"
 # Responses that are prepared at the same time, the largest messages for which this is done, and the most
@@ -233,7 +233,7 @@ class MessageCommands:
             selected.mark_reported(changed)
             self._note_flags(changed)
             if sign != "-":
-                await self._train_spam_filter(flags, [each.uid for each in changed])
+                await self._train_spam_filter(flags, changed)
             await self._report_stored(changed, unreported, with_uid=command.by_uid)
         if modified:
             return f"[MODIFIED {await self._sequence_set(modified)}] Some messages have changed"
@@ -260,12 +260,19 @@ class MessageCommands:
                     f"* {number} FETCH (UID {each.uid} MODSEQ ({each.modseq}))"
                 )
 
-    async def _train_spam_filter(self, flags: frozenset[str], uids: Sequence[int]) -> None:
-        """Add training requests if these flags mark messages as junk or not junk."""
-        if (is_junk := marked_as_junk(flags)) is not None:
-            mailbox = self.selected.mailbox
-            ids = [entry.id async for _, entry in mailbox.messages(self.selected.id, uids)]
-            await mailbox.training.add(ids, is_spam=is_junk)
+    async def _train_spam_filter(
+        self, added: frozenset[str], changed: Sequence[MessageFlags]
+    ) -> None:
+        """Add training requests for the messages that these flags mark as junk or not junk."""
+        mailbox, folder_id = self.selected.mailbox, self.selected.id
+        stated = {each.uid: stated_as_junk(added, each.flags, folder_id) for each in changed}
+        has_keyword = marked_as_junk(added) is not None
+        for is_junk in (True, False):
+            if uids := [uid for uid, each in stated.items() if each is is_junk]:
+                # The keyword of a message that was moved can be older than a correction.
+                found = mailbox.messages(folder_id, uids)
+                ids = [entry.id async for _, entry in found if has_keyword or entry.added is None]
+                await mailbox.training.add(ids, is_spam=is_junk)
 
     async def _copy(self, command: Command) -> str | None:
         uids, target = await self._parse_transfer(command)

@@ -55,6 +55,30 @@ class ImapClientTests(TestCase):
         await self.run_client(use)
         self.assertEqual((await self.world.mailbox().folder("inbox")).unread, 0)
 
+    async def test_guesses_of_a_mail_program_do_not_train_the_spam_filter(self) -> None:
+        for _ in range(5):
+            await self.world.deliver(MESSAGE)
+        training = self.world.mailbox().training
+
+        def guess(client: Any) -> Any:
+            client.select_folder("INBOX")
+            client.add_flags([1, 2, 5], ["Junk"])
+            client.add_flags([3, 4], ["NonJunk"])
+            client.add_flags([3], ["\\Seen"])
+            client.move([5], "Archive")
+            client.select_folder("Archive")
+            client.add_flags([1], ["\\Seen"])
+
+        def correct(client: Any) -> Any:
+            client.select_folder("INBOX")
+            client.add_flags([2], ["NonJunk"])
+            client.add_flags([4], ["Junk"])
+
+        await self.run_client(guess)
+        self.assertEqual(await training.oldest(10), [])
+        await self.run_client(correct)
+        self.assertEqual([each.is_spam for each in await training.oldest(10)], [False, True])
+
     async def test_junk_trains_the_spam_filter(self) -> None:
         for _ in range(7):
             await self.world.deliver(MESSAGE)
@@ -67,6 +91,7 @@ class ImapClientTests(TestCase):
             client.add_flags([4], ["$NotJunk", "\\Seen"])
             client.remove_flags([5], ["$Junk"])
             client.add_flags([6], ["Junk"])  # as Thunderbird does
+            client.add_flags([6, 7], ["\\Seen"])
             client.add_flags([7], ["NonJunk"])
 
         await self.run_client(use)

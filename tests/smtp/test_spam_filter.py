@@ -142,6 +142,32 @@ class JudgingTests(SpamCase):
         await self.train("bob")
         self.assertEqual(await self.folder_of(message, client=SERVER), "junk")
 
+    async def test_not_junk_lets_the_next_message_of_a_proven_sender_pass(self):
+        async def move(found):
+            await self.box.move("junk", [found.uid], "inbox")
+
+        async def upload_again(found):
+            body = await self.world.bodies.read_all(found.entry.id, 9999)
+            await self.upload(added_fields(found.entry) + body, "inbox")
+            await self.box.delete("junk", [found.uid])
+
+        await self.teach()
+        rescues = {"news@x.org": move, "shop@x.org": upload_again}
+        for sender, rescue in rescues.items():
+            await rescue(await self.receive(junk(97, sender), client=SERVER))
+        await self.train("bob")
+        knowledge = await Learned(self.world.table, "bob").knowledge()
+        for sender in rescues:
+            self.assertTrue(knowledge.has_written_to(sender), sender)
+            self.assertEqual(await self.folder_of(junk(1, sender), client=SERVER), "inbox")
+
+    async def test_undoing_junk_makes_no_sender_known(self):
+        moved = await self.box.move("inbox", [(await self.receive(junk(1))).uid], "junk")
+        await self.box.move("junk", moved.values(), "inbox")
+        await self.train("bob")
+        knowledge = await Learned(self.world.table, "bob").knowledge()
+        self.assertFalse(knowledge.has_written_to("offer1@pills.example"))
+
     async def test_filters_come_first_and_junk_is_not_forwarded(self):
         await self.teach()
         rules = self.mail.rules
@@ -238,6 +264,18 @@ class LearningTests(SpamCase):
         self.world.offset_s = await self.train("bob") + 1
         self.assertEqual(await self.counts(), (0, 2))
 
+    async def test_one_statement_causes_a_training_also_if_the_folders_agree(self):
+        await self.teach()
+        found = await self.receive(good(50))
+        await self.box.move("inbox", [found.uid], "archive")
+        await self.box.training.add([found.entry.id], is_spam=False)
+        self.assertEqual(await self.counts(), (MIN_JUNK, MIN_GOOD + 1))
+
+    async def test_keyword_of_filed_mail_counts_if_it_was_read(self):
+        await self.upload(good(1), "archive", flags=["Junk"])
+        await self.upload(junk(1), "archive", flags=["Junk", "\\Seen"])
+        self.assertEqual(await self.counts(), (1, 0))
+
     async def test_own_verdicts_teach_nothing(self):
         await self.teach()
         self.assertEqual(await self.folder_of(junk(99)), "junk")
@@ -271,6 +309,14 @@ class TokenTests(SynchronousTestCase):
         self.assertEqual(
             words, {"viagra", "free", "café", "выигрыш", "免费", "费发", "发票", "मुफ़्त"}
         )
+
+    def test_our_received_field_counts_only_for_a_public_client(self):
+        def received(address):
+            ours = "\tby mx (PennCloud) with ESMTP id 1;\r\n\tThu, 1 Jan 2026 10:00:00 +0000\r\n"
+            return tokens_of(f"Received: from gw ([{address}])\r\n{ours}".encode() + good(1))
+
+        self.assertEqual(received(GATEWAY), tokens_of(good(1)))
+        self.assertGreater(received(SERVER).route, tokens_of(good(1)).route)
 
     def test_fields_of_mailboxes_change_nothing(self):
         added = b"Return-Path: <a@b>\r\nX-Junk-Reason: x\r\nX-Mozilla-Status: 1\r\n" + good(1)

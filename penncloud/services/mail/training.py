@@ -16,6 +16,8 @@ from attrs import frozen
 
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.jobs import JobKind
+from penncloud.services.mail.folders import JUNK
+from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.store.table import (
     Cell,
@@ -49,6 +51,20 @@ def marked_as_junk(flags: Iterable[str]) -> bool | None:
     keywords = {each.lower() for each in flags}
     is_junk, is_good = bool(keywords & _JUNK_KEYWORDS), bool(keywords & _GOOD_KEYWORDS)
     return None if is_junk == is_good else is_junk
+
+
+def stated_as_junk(added: Collection[str], flags: Collection[str], folder_id: str) -> bool | None:
+    """Return what a person says by adding flags to a message, which then has `flags`, or None.
+
+    Mail programs also set the keywords by themselves, on new mail and with many errors. So a keyword counts
+    only on a message that was read, or as a correction. Thunderbird's button sets Junk first and \\Seen then.
+    """
+    is_junk = marked_as_junk(added)
+    if is_junk is None:
+        return True if SEEN in added and marked_as_junk(flags) else None
+    corrects = marked_as_junk(flags) is None or (folder_id == JUNK and not is_junk)
+    is_explicit = "$junk" in map(str.lower, added)
+    return is_junk if SEEN in flags or corrects or is_explicit else None
 
 
 @frozen

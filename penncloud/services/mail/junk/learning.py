@@ -173,8 +173,13 @@ class Course:
             if _DELETED not in known.flags and (is_upload or entry.added is not None):
                 if is_junk:
                     await self._learn(entry.id, entry.date, is_junk=True, stated=added)
+                elif entry.junk_reason:
+                    await self._learn(
+                        entry.id, entry.date, is_junk=False, stated=added, was_flagged=True
+                    )
                 elif marked_as_junk(known.flags):  # The keyword can be older than a correction.
-                    await self._learn(entry.id, entry.date, is_junk=True)
+                    if SEEN in known.flags:  # else a mail program may have guessed it
+                        await self._learn(entry.id, entry.date, is_junk=True)
                 elif entry.reference == "inbox":
                     # Some programs move a message out of Junk by uploading it again.
                     stated = added if is_upload else None
@@ -209,9 +214,18 @@ class Course:
         await self._learn(request.message_id, now, is_junk=request.is_spam, stated=now)
 
     async def _learn(
-        self, message_id: str, date: float, *, is_junk: bool, stated: float | None = None
+        self,
+        message_id: str,
+        date: float,
+        *,
+        is_junk: bool,
+        stated: float | None = None,
+        was_flagged: bool = False,
     ) -> None:
-        """Make a message an example. Only what was `stated` at a later time replaces an existing one."""
+        """Make a message an example. Only what was `stated` at a later time replaces an existing one.
+
+        If it `was_flagged` wrongly, its sender becomes known: one example would not outweigh much junk.
+        """
         progress = self._progress
         if not is_junk and date < progress.oldest_good:
             return
@@ -220,14 +234,20 @@ class Course:
             return
         digest = digest_of(head)
         old = await self._learned.lesson(digest)
-        if old is not None and (old.is_junk == is_junk or stated is None or stated < old.stated):
+        if old is not None and (stated is None or stated < old.stated):
+            return
+        # What was only found in a folder is stored again, so that the statement causes a training.
+        if old is not None and old.is_junk == is_junk and old.stated:
             return
         slots = await self._environment.run_in_thread(lambda: slots_of(tokens_of(head)))
+        headers, _ = parse_headers(head)
+        senders = [address_digest(each.address) for each in headers.addresses("from", 1)]
         if is_junk:
-            senders = parse_headers(head)[0].addresses("from", 1)
-            await self._learned.change_correspondents(
-                (), [address_digest(each.address) for each in senders]
-            )
+            await self._learned.change_correspondents((), senders)
+        elif was_flagged or headers.raw(
+            "x-junk-reason"
+        ):  # A message that is uploaded again has it.
+            await self._learned.change_correspondents(senders, ())
         progress.untrained += 1
         progress.is_urgent |= stated is not None
         lesson = Lesson.of(slots, date, stated or 0.0, is_junk=is_junk)

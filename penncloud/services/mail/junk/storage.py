@@ -24,7 +24,7 @@ LEARNED: Final = RowKind(
     {
         "example/DIGEST": "the tokens of a message, and whether it is junk: `Lesson` as MessagePack",
         "model": "the weights that follow from the examples, as MessagePack",
-        "correspondents": "8 bytes for each address that the owner has written to, the latest first",
+        "correspondents": "8 bytes for each address that the owner knows, the latest first",
         "progress": "how far the folders have been read, `Progress` as JSON",
     },
 )
