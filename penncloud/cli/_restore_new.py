@@ -123,7 +123,8 @@ def _restore_and_start(
     quoted = shlex.quote(str(layout.root))
     if is_loopback(host):
         print(
-            f"Only this machine can reach it. For others: penncloud up --data {quoted} --host ADDRESS"
+            f"Only this machine can reach it. For others, stop it and run: penncloud up --detach --data"
+            f" {quoted} --host ADDRESS"
         )
     if setup.has_external_store and not any(each.startswith("--set=store.") for each in settings):
         print("The original used PostgreSQL or a bucket. This cloud has all data in its directory.")

@@ -11,6 +11,7 @@ from penncloud.platform.config import Cluster, Http
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.cloud import Cloud
+from penncloud.services.health.checks import Checks
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.watch import WATCH
 from penncloud.services.mail.folders import INBOX
@@ -142,6 +143,17 @@ class AlertTests(AlertCase):
             self.findings = [replace(OLD_BACKUP, level=level)]
             self.advance(10 * MINUTE_S)
         self.assertEqual(self.told(), ["Warning: archive", "Problem: archive"])
+
+    def test_a_machine_without_coordinators_is_told_how_to_take_over(self):
+        async def view(_):
+            raise Unavailable("no coordinator answers")
+
+        self.patch(MemoryDirectory, "view", view)
+        cluster = Cluster(machine="machine-2", coordinators=("10.0.0.1:8600", "10.0.0.2:8600"))
+        cloud = Cloud(self.table, self.environment, cluster, directory=self.directory)
+        checkup = self.do(Checks(cloud, None).run(only={"servers"}))
+        [finding] = [each for result in checkup.results.values() for each in result.findings]
+        self.assertIn("`penncloud node take-over MACHINE`", finding.advice)
 
     def test_a_problem_is_not_over_while_its_check_fails(self):
         self.findings = [OLD_BACKUP]

@@ -179,6 +179,8 @@ class Checks:
             elif isinstance(error, _NoView):
                 addresses = ", ".join(cluster.coordinators)
                 advice = f"check that a majority is running and reachable: {addresses}"
+                if cluster.machine and len(cluster.coordinators) > 1:
+                    advice += "; if other machines are lost for good, run `penncloud node take-over MACHINE`"
                 found["view"] = Finding("bad", "coordinators", str(error), advice, "unreachable")
         if others:
             error = others[0][1]
