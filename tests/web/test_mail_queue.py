@@ -176,6 +176,8 @@ class ReasonTests(SynchronousTestCase):
         for status, remote, expected in (
             ("4.4.1", "mx.x.org", "mx.x.org cannot be reached."),
             ("4.7.1", "mx.x.org", "mx.x.org asked to try again later."),
+            ("4.7.5", "mx.x.org", "mx.x.org cannot be reached securely."),
+            ("4.7.8", "mx.x.org", "mx.x.org did not accept the login."),
             ("4.4.3", "", "The other server was not found because DNS did not respond."),
             ("", "", "The other server asked to try again later."),
         ):

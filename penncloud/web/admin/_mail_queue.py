@@ -45,6 +45,8 @@ _REASONS: Final = {
     "4.5": "is overloaded.",
     "5.0": "sent an invalid response.",
     "5.3": "does not accept so many recipients at once.",
+    "7.5": "cannot be reached securely.",
+    "7.8": "did not accept the login.",
 }
 
 
