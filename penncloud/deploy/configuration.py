@@ -70,7 +70,7 @@ def parse_setting(text: str) -> Setting:
     section_name, dot, key = name.strip().partition(".")
     if key.strip() in SECRET_KEYS:
         is_admin = key.strip() == "admin_password"
-        instead = "use --admin-password-stdin" if is_admin else "write it to the file in DIR/etc"
+        instead = "use --admin-password-stdin" if is_admin else "use `penncloud settings --secret`"
         raise ConfigurationError(
             f"--set {name.strip()}: not allowed, because other users can read the command line; {instead}"
         )
