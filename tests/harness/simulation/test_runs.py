@@ -128,11 +128,11 @@ class SeedTests(SimulationCase):
 
     def test_async(self) -> None:
         """Confirmed writes that are lost in async mode are in quarantine."""
-        result = self.simulate("async", 28)
+        result = self.simulate("async", 22)
         self.assertEqual(result.violations, [])
         self.assertGreater(result.counts["confirmed writes lost"], 0)
         self.patch(scenario_module, "quarantined_files", lambda _disk: [])
-        self.assertIn("in no quarantine", " ".join(self.simulate("async", 28).violations))
+        self.assertIn("in no quarantine", " ".join(self.simulate("async", 22).violations))
 
     def test_write_after_timeout(self) -> None:
         """A write whose client timed out may be executed after the final writes."""
