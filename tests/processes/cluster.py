@@ -39,6 +39,9 @@ from tests.waiting import PATIENCE_S
 ROOT = Path(__file__).parent.parent.parent
 # Below the ports that the system gives to outgoing connections (from 32768).
 _FIRST_PORT, _LAST_PORT, _BLOCK = 20_000, 31_000, 30
+_MAX_RESERVATIONS = 8
+# Sockets whose names tell other processes which blocks of ports this one has chosen last.
+_reservations: list[socket.socket] = []
 # Options for tests that stop no storage server or coordinator. They take half the processor time.
 WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
@@ -56,18 +59,23 @@ def program_environment(code: Path = ROOT) -> dict[str, str]:
 def free_ports(count: int = _BLOCK) -> int:
     """Return the first of `count` consecutive free ports on 127.0.0.1.
 
-    The search starts at a random port, because other tests may run at the same time.
+    The block is reserved, because the tests of other workers search at the same time.
     """
-    candidates = list(range(_FIRST_PORT, _LAST_PORT, count))
+    candidates = list(range(_FIRST_PORT, _LAST_PORT, max(count, _BLOCK)))
     random.shuffle(candidates)
     for first in candidates:
         with contextlib.ExitStack() as probes:
+            reservation = probes.enter_context(socket.socket(socket.AF_UNIX))
             try:
+                reservation.bind(f"\0penncloud-tests-{first}")
                 for port in range(first, first + count):
                     probe = probes.enter_context(socket.socket())
                     probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            _reservations.append(reservation.dup())
+            if len(_reservations) > _MAX_RESERVATIONS:
+                _reservations.pop(0).close()
             return first
     raise AssertionError("no free ports")
 
