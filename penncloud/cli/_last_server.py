@@ -21,7 +21,7 @@ _TIMEOUT_S: Final = 2.0
 async def may_stop(
     environment: Environment, directory: ServerDirectory, node_id: str, *, is_confirmed: bool
 ) -> bool:
-    """Warn if users lose the cloud with this server. Ask on a terminal only, so that scripts go on."""
+    """Warn if this is the last frontend or load balancer. Ask for confirmation only on a terminal."""
     try:
         viewing = Deferred.fromCoroutine(directory.view())
         view = await viewing.addTimeout(_TIMEOUT_S, environment.reactor)

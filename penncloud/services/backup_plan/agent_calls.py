@@ -39,7 +39,7 @@ class BackupFailed(PennCloudError):
 
 
 async def run_at_agent(environment: Environment, agent: str) -> None:
-    """Have the agent at HOST:PORT do what is due in the plan, and wait for it. Raises BackupFailed."""
+    """Ask the agent at HOST:PORT to run the due backup or check, and wait. Raises BackupFailed."""
     host, port = parse_address(agent)
     client = RpcClient(environment, host, port, roles=("agent",))
     client.start()

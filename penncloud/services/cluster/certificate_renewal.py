@@ -55,7 +55,7 @@ def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
 
 
 class CertificateRenewal:
-    """With `dns`, the certificate also gets the names for MTA-STS once they lead to the cloud."""
+    """Renews the certificate. If `dns` is set, it adds each `mta-sts` name that resolves to the cloud."""
 
     log = Logger()
 

@@ -25,7 +25,7 @@ _QUEUE_PAGE: Final = "/admin/mail-queue"
 
 
 def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Finding:
-    """Check the oldest messages of the queue. Those that an administrator holds are no problem."""
+    """Check the oldest messages of the queue. Messages on hold are ignored."""
 
     def counted(items: Sequence[Item]) -> str:
         more = "more than " if has_more and len(items) == len(oldest) else ""

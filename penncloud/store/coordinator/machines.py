@@ -45,7 +45,7 @@ class Survival(msgspec.Struct, frozen=True):
 
 
 def machine_of(node: NodeInfo | Identity) -> str:
-    """Return the name of a server's machine. Where none is configured, the host stands for it."""
+    """Return the name of a server's machine. Without one in its configuration, return its host."""
     return node.machine or node.host
 
 

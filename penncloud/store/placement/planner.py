@@ -286,7 +286,7 @@ class _Planner:
 
     def _is_new_copy_due(self, tablet: Replicas, server_id: str) -> bool:
         dead = [server for server in self.servers.values() if not server.is_live]
-        # Whoever adds a machine while another one is dead does not expect that one to return.
+        # A machine that joins while another is dead counts as its replacement.
         has_come_since = all(self.servers[server_id].since_s < server.since_s for server in dead)
         # Unlike `short_for_s`, this time does not start again after a split or with a new leader.
         are_lost = all(server.since_s >= self.limits.repair_after_s for server in dead)

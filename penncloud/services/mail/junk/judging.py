@@ -65,7 +65,7 @@ class Judge:
         if entry.evidence is None or not (self._common.cluster.spam_filter and settings.finds_junk):
             return ""
         if settings.only_forwards:
-            return ""  # Nobody would look for a good message in the folder Junk.
+            return ""  # This user would not notice good mail in Junk.
         try:
             reason = await self._judge(owner, settings.junk_model, entry, entry.evidence)
         except Exception as error:  # noqa: BLE001 - mail is delivered also without the filter

@@ -127,7 +127,7 @@ class Learned:
         return Knowledge(model, written.value if written else b"")
 
     async def version(self) -> str:
-        """Return a text that changes with the `knowledge`, or "" if there is none."""
+        """Return a hash of the model and the known senders, or "" if neither is stored."""
         cells = await self._table.get_many(self._row, (_MODEL, _CORRESPONDENTS))
         values = [each.value for each in cells if each is not None]
         return hashlib.sha256(b"".join(values)).hexdigest()[:16] if values else ""
