@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 
 import msgspec
-from twisted.internet import reactor
-from twisted.trial.unittest import TestCase
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.commands import CreateTablets, RegisterNode, TabletRecord
@@ -19,8 +20,16 @@ from penncloud.store.raft.messages import Entry, HardState, Membership
 from tests.harness.memory_disk import MemoryDisk
 
 
-class TakeOverTests(TestCase):
-    async def test_the_stored_group_has_one_voter_and_no_lost_server(self):
+class TakeOverTests(SynchronousTestCase):
+    def test_the_stored_group_has_one_voter_and_no_lost_server(self):
+        # With the real reactor, background work of the disk could outlast the test.
+        clock = Clock()
+        checking = Deferred.fromCoroutine(self.check_take_over(clock))
+        while not checking.called:
+            clock.advance(min(call.getTime() for call in clock.getDelayedCalls()) - clock.seconds())
+        self.successResultOf(checking)
+
+    async def check_take_over(self, clock):
         commands = [
             RegisterNode(0, Identity(role, f"{role}-{n}", "h", 1, 1, machine=f"machine-{n}"), 1)
             for n in (1, 2)
@@ -35,20 +44,20 @@ class TakeOverTests(TestCase):
             Entry(index, 1, "command", msgspec.msgpack.encode(command))
             for index, command in enumerate([*commands, CreateTablets(0, tablets)], 1)
         ]
-        disk = MemoryDisk(reactor, random.Random(1))
-        store = RaftStore(disk, reactor)
+        disk = MemoryDisk(clock, random.Random(1))
+        store = RaftStore(disk, clock)
         await store.initialize(Membership(frozenset({"coordinator-1"})))
         await store.save(HardState(1, ""), None, entries)
         await store.close()
 
-        store = RaftStore(disk, reactor)
+        store = RaftStore(disk, clock)
         coordinator = StoredCoordinator(await store.open())
         self.assertEqual(coordinator.tablets_only_on(["machine-1"]), 1)
         await coordinator.forget("machine-1", 1, "storage-2")
         await coordinator.save(store, "coordinator-2")
         await store.close()
 
-        store = RaftStore(disk.crash(), reactor)
+        store = RaftStore(disk.crash(), clock)
         snapshot = (await store.open()).snapshot
         await store.close()
         state = decode_state(snapshot.data)
