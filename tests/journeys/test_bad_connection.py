@@ -38,6 +38,8 @@ class BadConnectionJourney(MailCase):
         yield
         for route in waiting:
             route.continue_()
+        # Requests for other scripts can get lost if the interception ends while they are under way.
+        page.wait_for_load_state()
         page.unroute(pattern)
 
     def test_files_before_the_scripts_are_loaded(self) -> None:
