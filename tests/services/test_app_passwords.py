@@ -7,7 +7,7 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Accounts, NoSuchAccount
 from penncloud.services.identity.app_passwords import MAX_PER_ACCOUNT
 from penncloud.services.identity.authentication import Authenticator
-from tests.harness.memory_table import MemoryTable
+from tests.services.unreliable_table import UnreliableTable
 from tests.store.table_contract import raised
 from tests.web.frontend import QUICK, environment_for
 
@@ -18,7 +18,7 @@ ADDRESS = "192.0.2.1"
 class AppPasswordTests(TestCase):
     async def setUp(self) -> None:  # type: ignore[override]
         self.now = 1_700_000_000.0
-        self.table = MemoryTable()
+        self.table = UnreliableTable()
         environment = environment_for(Clock(), lambda: self.now)
         self.accounts = Accounts(self.table, environment, QUICK)
         self.authenticator = Authenticator(self.table, environment, self.accounts)
@@ -41,6 +41,11 @@ class AppPasswordTests(TestCase):
         self.assertEqual((found.label, found.used, found.address), ("Phone", self.now, ADDRESS))
         self.assertTrue(await self.passwords.revoke("anna", found.id))
         self.assertFalse(await self.log_in(password))
+
+    async def test_works_while_disks_are_full(self) -> None:
+        password = await self.passwords.create("anna", "Phone")
+        self.table.accepted_bytes = 0
+        self.assertTrue(await self.log_in(password))
 
     async def test_reset_link_deletes_all_app_passwords(self) -> None:
         """An intruder loses access. The passwords of other accounts still work."""

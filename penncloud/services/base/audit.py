@@ -25,12 +25,14 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.csv_tables import write_rows
-from penncloud.store.table import Table, Unavailable, prefix_stop
+from penncloud.store.table import StorageFailed, Table, Unavailable, prefix_stop
 
 ROW: Final = b"audit"
 LOGINS_ROW: Final = b"audit-logins"
 FAILURES_ROW: Final = b"audit-failures"
 ENTRY_PREFIX: Final = b"e/"
+# Longer actions and targets are cut, because an entry that fits into no cell would block all later ones.
+MAX_TEXT_CHARS: Final = 50_000
 # Entries kept in memory. A further one replaces the oldest.
 _MAX_PENDING: Final = 256
 # An action waits at most this long for its entry to be written.
@@ -87,6 +89,7 @@ class AuditLog:
         """Record that an action starts. Pass the returned entry to `finish`."""
         # The number keeps the order of this process's entries within a millisecond.
         entry_id = f"{next(self._numbers):08x}{self.environment.entropy(4).hex()}"
+        action, target = action[:MAX_TEXT_CHARS], target[:MAX_TEXT_CHARS]
         entry = AuditEntry(self.environment.now(), actor, action, target, id=entry_id)
         await self._write(entry)
         return entry
@@ -144,7 +147,7 @@ class AuditLog:
             self._pending.popitem(last=False)
         try:
             await self._write_pending()
-        except Unavailable as error:
+        except (Unavailable, StorageFailed) as error:
             self._log.warn(
                 "{count} audit entries are not stored yet: {error}", count=self.pending, error=error
             )

@@ -25,7 +25,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
     user_row,
 )
-from penncloud.store.table import Conflict, Table, scan_all
+from penncloud.store.table import Conflict, StorageFull, Table, scan_all
 
 MAX_PER_ACCOUNT: Final = 100
 MAX_LABEL_CHARACTERS: Final = 100
@@ -115,7 +115,8 @@ class AppPasswords:
         if now - record.used >= (_USE_INTERVAL_S if is_known else _NEW_ADDRESS_INTERVAL_S):
             changed = msgspec.structs.replace(record, used=now, address=address)
             # Conflict: another server has stored a use, or the password was revoked at the same time.
-            with contextlib.suppress(Conflict):
+            # StorageFull: a program must still be able to read and to make room.
+            with contextlib.suppress(Conflict, StorageFull):
                 await self._table.put_if_version(
                     user_row(name), column, cell.version, msgspec.json.encode(changed)
                 )
