@@ -134,7 +134,7 @@ class MessageTests(SharedCase):
         self.assertEqual(len(self.world.mail.rows(b"message/")), 1)
 
     async def test_the_quota_is_that_of_the_group(self):
-        await self.groups.set_quota("info", 2048)
+        await self.groups.update("info", quota=2048)
         self.assertEqual(
             (await self.bob.command(f"GETQUOTAROOT {INBOX}"))[:2],
             [f'* QUOTAROOT "{INBOX}" "info"', '* QUOTA "info" (STORAGE 1 2)'],

@@ -30,7 +30,7 @@ class SharedMailboxTests(TestCase):
 
     async def test_mail_counts_in_the_quota_of_the_group(self):
         used = (await self.cloud.quotas.usage("info")).total
-        await self.cloud.groups.set_quota("info", used)
+        await self.cloud.groups.update("info", quota=used)
         with self.assertRaises(MailboxesFull):
             await self.world.outbox.send("second", self.world.submission("info@penncloud"))
         self.assertEqual((await self.cloud.quotas.usage("bob")).total, 0)

@@ -101,14 +101,14 @@ class ListTests(NotificationCase):
         self.add("one")
         self.add("one")
         self.assertEqual((self.texts(), self.news().counts["memos"]), (["one"], 1))
-        self.do(self.notifications.clear_key("berta", "memos/one"))
+        self.do(self.notifications.clear("berta", "memos/one"))
         self.add("one")
         self.assertEqual(self.texts(), [])
 
     def test_clearing_by_key_and_by_prefix(self):
         for text in ("a", "a/1", "a/2", "b"):
             self.add(text)
-        self.do(self.notifications.clear_key("berta", "memos/a"))
+        self.do(self.notifications.clear("berta", "memos/a", lambda key: key == "memos/a"))
         self.assertEqual(self.texts(), ["b", "a/2", "a/1"])
         self.do(self.notifications.clear("berta", "memos/a/"))
         self.assertEqual(self.texts(), ["b"])
@@ -235,7 +235,7 @@ class PushTests(NotificationCase):
         self.choose(levels={"flood": "silent"})
         self.add("silent", "flood")
         self.add("read")
-        self.do(self.notifications.clear_key("berta", "memos/read"))
+        self.do(self.notifications.clear("berta", "memos/read"))
         self.add("new")
         self.wait(PUSH.delay_s)
         self.wait(600)

@@ -234,7 +234,7 @@ class NewFeatureTests(FilesCase):
     def test_group_has_a_quota_of_its_own(self):
         self.run_now(self.cloud.groups.create("lab"))
         self.assertEqual(self.usage("lab").quota, QUOTA)
-        self.run_now(self.cloud.groups.set_quota("lab", 10))
+        self.run_now(self.cloud.groups.update("lab", quota=10))
         self.run_now(self.cloud.groups.set_members("lab", []))
         self.fails(self.write("lab", a=bytes(11)), QuotaExceeded)
         self.fails(self.cloud.files.tree("lab").create_file(ROOT, "a", bytes(11)), QuotaExceeded)

@@ -111,7 +111,7 @@ def small_file(path: str, data: bytes) -> ExportedFile:
 
 @frozen
 class Inheritance:
-    """What an heir gets, and what is deleted even if there is one, in words for administrators."""
+    """Texts for administrators: the data that goes to an heir, and the data that is always deleted."""
 
     given: tuple[str, ...] = ()
     deleted: tuple[str, ...] = ()

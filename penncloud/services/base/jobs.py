@@ -4,8 +4,8 @@ A job has a kind and a key, often the name of an owner. Its handler gets only th
 there is to do, and can be interrupted and repeated at any point. `job_runner` calls the handlers.
 
 A request is the promise that a run *begins* at its time or later. So a job keeps the times of all its
-requests, and a run takes only those that have passed when it begins. Neither a run that is in progress nor an
-earlier one can swallow a request, and a process can rely on a request until its time without reading it.
+requests, and a run takes only those that have passed when it begins. No run that begins earlier removes a
+request, so a process can rely on a request until its time without reading it.
 
 Each kind has its own row. A server never reads the kinds that it does not know, and a backlog of one kind
 does not delay the others.
@@ -298,7 +298,7 @@ class Jobs:
                 return job
             requests = sorted((*job.requests, now + latest_s))
             if len(requests) > MAX_REQUESTS:
-                # The request that has to wait least for the following one joins that.
+                # Drop the request that is closest to its successor. That delays a run the least.
                 del requests[min(range(MAX_REQUESTS), key=lambda i: requests[i + 1] - requests[i])]
             return msgspec.structs.replace(job, requests=tuple(requests))
 

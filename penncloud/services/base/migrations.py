@@ -28,8 +28,8 @@ ROW: Final = b"migrations"
 COLUMN: Final = b"version"
 _MAX_REMEMBERED: Final = 20_000
 
-# Converts the data of an owner. It notices by itself what is converted already, also to a later version, and
-# can run twice at once.
+# Converts the data of an owner. It skips data that has this or a later version, and two calls can run at
+# the same time.
 Conversion = Callable[[str], Awaitable[None]]
 
 

@@ -230,9 +230,6 @@ class Notifications:
         """Clear the notifications whose keys have a prefix and pass `is_cleared`. None takes one read."""
         await self._delete(user, prefix, lambda found: [x for x in found if is_cleared(x.key)])
 
-    async def clear_key(self, user: str, key: str) -> None:
-        await self.clear(user, key, key.__eq__)
-
     async def withdraw(self, user: str, key: str) -> None:
         """Delete the notification `key`, and those below `key/`. Unlike cleared ones, they can come again."""
 

@@ -1,8 +1,8 @@
 """A view of the table for one request, which reads in one go what the request will need.
 
-Services ask for their cells one by one, and several of them for the same ones. With this view they stay as
-simple as that, and whoever knows the whole request names the cells in advance. A wrong guess costs only time:
-everything else is read from the store.
+Services read their cells one by one, and often the same ones. The caller that knows the whole request names
+these cells in advance, and the services find them here. A wrong guess costs only time: all other cells are
+read from the store.
 
 So a cell can be as old as the `load` of its row. The view forgets everything when it changes the table, also
 if that fails, so an operation that is repeated after a Conflict sees the present state. Its user calls

@@ -86,7 +86,7 @@ class Search:
         self._features = features
 
     def kinds(self, scopes: Collection[str] | None = None) -> dict[ResultKind, Feature]:
-        """Return the kinds of results with their features. With `scopes`, only those for such a token."""
+        """Return the kinds of results with their features. `scopes` restricts them to those of a token."""
         return {
             kind: feature
             for feature in self._features

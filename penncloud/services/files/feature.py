@@ -107,8 +107,9 @@ _ROWS: Final = (
         {
             "thumbnail": "WebP that fills a tile of 240 by 180 pixels on a screen with high density",
             "picture": "WebP with at most 2048 by 2048 pixels",
+            "inline": "WebP with at most 800 by 600 pixels, for a picture within a text",
             "text": "the words in one line, compressed with zlib",
-            "KIND-problem": "why there is no thumbnail, picture or text",
+            "KIND-problem": "why the column KIND is empty",
         },
     ),
 )

@@ -74,7 +74,6 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 # Operations of a mutation that moves or deletes: at most so many for each item, and for all together.
 _OPERATIONS_PER_ITEM: Final = 19
 _OTHER_OPERATIONS: Final = 9
-# The encoding of a text is guessed from its beginning.
 
 
 @frozen

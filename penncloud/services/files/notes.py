@@ -10,12 +10,12 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.sizes import size_text
 from penncloud.services.files.entries import (
-    MAX_NAME_BYTES,
     Changed,
     Entry,
     NameTaken,
     NoSuchEntry,
     ReadOnly,
+    numbered_name,
 )
 from penncloud.services.files.home import Home
 from penncloud.services.files.text_formats import NotEditable, StoredText
@@ -108,18 +108,11 @@ class Notes:
         if is_unchanged:
             saved = await home.create_file(folder_id, name, content, replace=entry.version)
             return SavedNote(saved, "saved")
-        copy = await home.find(folder_id, self._copy_name(name))
+        copy_name = numbered_name(name, f"version of {self._user}")
+        copy = await home.find(folder_id, copy_name)
         if copy is None or not await self._has_content(copy, content):
-            copy = await home.create_file(folder_id, self._copy_name(name), content, keep_both=True)
+            copy = await home.create_file(folder_id, copy_name, content, keep_both=True)
         return SavedNote(copy, "conflict")
-
-    def _copy_name(self, name: str) -> str:
-        stem, dot, extension = name.rpartition(".")
-        if not stem or len(extension) > 16:
-            stem, dot, extension = name, "", ""
-        suffix = f" (version of {self._user}){dot}{extension}"
-        stem_bytes = MAX_NAME_BYTES - len(suffix.encode())
-        return stem.encode()[:stem_bytes].decode(errors="ignore") + suffix
 
     async def _decode(self, entry: Entry) -> StoredText:
         if entry.is_folder:

@@ -1,7 +1,7 @@
 """A cache of the entries that this process has found for names and ids.
 
 The column of an entry contains the id of its folder, so a path can be read in one request only if these ids
-are guessed. Hints are never more than that: they choose which cells are read, and the cells decide.
+are guessed. A hint only chooses which cells are read, so a wrong one does not change the result.
 """
 
 from __future__ import annotations

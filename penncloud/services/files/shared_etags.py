@@ -20,7 +20,7 @@ from penncloud.services.identity.groups import MEMBERSHIP_ROWS
 from penncloud.services.identity.names import GROUPS
 from penncloud.store.table import Table
 
-# So many owners are read at each poll.
+# With up to so many owners, each poll reads all of them and nothing is watched.
 MAX_READ_OWNERS: Final = 4
 MAX_WATCHED_OWNERS: Final = 1000
 MAX_ETAGS: Final = 50_000

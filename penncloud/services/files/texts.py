@@ -13,7 +13,7 @@ from typing import Final
 
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.blobs import PREVIEW_ROWS
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.files.entries import Entry, if_exists
 from penncloud.services.files.temporary_names import is_working_file
 from penncloud.services.files.tree import WritableTree
@@ -21,7 +21,7 @@ from penncloud.services.previews.document_reader import Source, bytes_to_read, r
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import DeleteCell, PutCell, Table
 
-# Of the files that one process gets, unless there is only one.
+# Total size of the files that one child process reads. A single file can be larger.
 _BATCH_BYTES: Final = 16 * 1024 * 1024
 _CONCURRENT_REQUESTS: Final = 8
 _TEXT: Final = b"text"
@@ -87,9 +87,10 @@ async def _read(
             cells.append(PutCell(_PROBLEM, problem.encode()))
         await tree.table.mutate(_row(file), cells)
 
-    for some in chunks(read, _CONCURRENT_REQUESTS):
-        await gather(store(file, each.text, each.problem) for file, each in some)
-    # Other contents stay for some minutes, but those of a deleted owner may be gone already.
+    await gather_limited(
+        _CONCURRENT_REQUESTS, (store(file, each.text, each.problem) for file, each in read)
+    )
+    # The contents of a deleted owner are deleted without a grace period, so these cells would stay.
     if not await is_open(tree):
         for file, _ in read:
             await tree.table.mutate(_row(file), [DeleteCell(_TEXT), DeleteCell(_PROBLEM)])

@@ -278,7 +278,7 @@ class Trash:
         """Delete the contents of folders that were deleted permanently. Return whether all are gone."""
         # Conflict: another server is cleaning up the same folder.
         with contextlib.suppress(Conflict):
-            # The last one is next, so this has at most one batch of folders for each level.
+            # A stack, so it holds at most one batch of folders for each level.
             begun: list[_Detached] = []
             position = DETACHED
             for _ in range(_MAX_CLEAN_UP_BATCHES):

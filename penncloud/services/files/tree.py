@@ -169,14 +169,6 @@ class Tree:
             current = node.parent
         return Folder(folder_id, tuple(reversed(path)))
 
-    async def lookup(self, names: Sequence[str]) -> Entry:
-        """Return the file or folder at a path from the root, folders with size and ETag.
-
-        Raises NoSuchEntry, TooDeep.
-        """
-        _, entry = await self.walk(names)
-        return await self.root() if entry is None else await self.with_size(entry)
-
     async def with_size(self, entry: Entry) -> Entry:
         """Return an entry, with its size, ETag and time if it is a folder."""
         if not entry.is_folder:

@@ -259,7 +259,7 @@ class UploadTree(WritableTree):
                 await paths.read(self.user, file.folder_id, [file.name], UPLOAD)
             entry = await self._store_file(file, upload_id, content, uploaded)
         except _REFUSALS:
-            # Only now, because it is rare that the same upload has created the file.
+            # Repeated uploads are rare, so the mark is read only after a refusal.
             stored = await self.uploaded(upload_id) if upload_id else None
             if stored is None:
                 raise

@@ -174,7 +174,7 @@ class WordIndex:
         if len(texts) < len(new):
             advanced = progress
         elif progress.index_scan is not None and advanced.index_scan is None:
-            # So many that all segments are rewritten.
+            # A scan of the index has ended. Counting all documents makes `tidy` rewrite every segment.
             removed += _size(state) if removed or state.removed else 0
         operations: list[SubOperation] = [
             *(DeleteCell(_FILES + each.encode()) for each in gone),

@@ -16,7 +16,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.audit import AuditLog
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import (
     ADMIN,
@@ -173,14 +173,8 @@ class UserAdministration:
         """Return those of the accounts that exist."""
         groups_of = await self._groups.of_each(names)
         people = await self._people.get_many(names, must_be_exact=True)
-        found: list[UserDetails] = []
-        for start in range(0, len(names), _CONCURRENT_READS):
-            reads = (
-                self._read(people[n], groups_of[n])
-                for n in names[start : start + _CONCURRENT_READS]
-            )
-            found += filter(None, await gather(reads))
-        return found
+        reads = (self._read(people[name], groups_of[name]) for name in names)
+        return list(filter(None, await gather_limited(_CONCURRENT_READS, reads)))
 
     async def _read(self, person: Person, groups: list[str]) -> UserDetails | None:
         name = person.name

@@ -218,10 +218,6 @@ class Groups:
             elif group.name not in names and user in group.members:
                 await self.remove(group.name, user)
 
-    async def set_quota(self, name: str, quota: int | None) -> None:
-        """Set how many bytes a group may store (0: no limit, None: the default). Raises NoSuchGroup."""
-        await self.update(name, quota=quota)
-
     @retry_on_conflict
     async def update(self, name: str, **changes: Unpack[GroupChanges]) -> Group:
         """Change some fields of a group at once.

@@ -35,9 +35,8 @@ class Identity(msgspec.Struct, frozen=True):
     label: str  # mail address or name there, only to be shown
     full_name: str
     username: str  # a proposal
-    groups: dict[
-        str, bool
-    ]  # for each group that the provider fills, whether the person is a member
+    # For each group that the provider fills, whether the person is a member.
+    groups: dict[str, bool]
 
 
 def is_microsoft(issuer: str) -> bool:

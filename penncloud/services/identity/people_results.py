@@ -15,7 +15,7 @@ from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import user_name
 
 PERSON: Final = ResultKind("person", "People", "account", scope=ACCOUNT_SCOPE)
-# Some are disabled, or lack one of the other words.
+# Further people that a search reads, because some are disabled or lack one of the other words.
 _SPARE: Final = 40
 
 

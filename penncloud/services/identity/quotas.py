@@ -181,6 +181,6 @@ class Quotas:
 def add_to_used(size_bytes: int, maximum: int = MAX_COUNTER) -> list[SubOperation]:
     """Return the operations that count added data, or removed data if the size is negative.
 
-    Moving data within its row needs them too, with 0, so that a migration that sums it up notices that.
+    Pass 0 when data moves within its row. A migration that sums up the row then starts again.
     """
     return [AddToCell(USED, size_bytes, maximum)]

@@ -23,7 +23,8 @@ from penncloud.services.joining.invited_addresses import InvitedAddresses
 from penncloud.services.joining.people_lists import BadList, read_people
 from penncloud.services.joining.plans import ImportedPerson, Planner
 
-# They take about 40 seconds, and the load balancer waits 120. Links in a lost response cannot be shown again.
+# So many changes take about 40 seconds, and the load balancer waits 120. The links in a lost response cannot
+# be shown again.
 MAX_CHANGES_IN_REQUEST: Final = 2000
 _PEOPLE_AT_ONCE: Final = 8
 _MAIL: Final = """Hello {label},

@@ -1,4 +1,4 @@
-"""Has the text of documents read by child processes, see `documents`."""
+"""Sends documents to child processes that read their text, see `documents`."""
 
 from __future__ import annotations
 

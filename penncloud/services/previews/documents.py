@@ -23,7 +23,7 @@ from penncloud.services.base.charsets import decode_unlabelled
 from penncloud.services.base.rtf import read_rtf
 from penncloud.services.previews import office
 
-# Of the text of one document. It has to fit into a cell of the store.
+# The text of one document has to fit into a cell of the store.
 MAX_TEXT_BYTES: Final = 1_000_000
 HTML: Final = frozenset({"html", "htm", "xhtml"})
 # Processor time after which the rest of a document is left out, and after which no other one is begun.

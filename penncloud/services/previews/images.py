@@ -125,7 +125,7 @@ def _reduce(image: Image.Image, factor: int) -> Image.Image:
             # Scientific images with 16 bits for each pixel. Without this, most of them would be white.
             strip = strip.convert("I").point(lambda value: value * (1 / 256)).convert("L")
         reduced.paste(strip.convert(mode).reduce(factor), (0, top // factor))
-    # It has the orientation.
+    # `info` has the orientation.
     reduced.info = {name: value for name, value in image.info.items() if name != "transparency"}
     return reduced
 

@@ -1,4 +1,4 @@
-"""Child process that renders one file: `render_child thumbnail|picture|portrait|text|words PATH`.
+"""Child process that renders one file: `render_child thumbnail|picture|inline|portrait|text|words PATH`.
 
 It reads the content from stdin and writes the result to stdout. If the file cannot be rendered, it exits with
 one of the codes below, or is ended by a signal other than SIGKILL.

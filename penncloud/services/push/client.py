@@ -16,7 +16,7 @@ from penncloud.platform.outside_http import AddressRefused, OutsideHttp, Request
 from penncloud.services.push.protocol import Subscription, retry_after_s
 
 TIMEOUT_S: Final = 10
-# Of one process. Far fewer than the runs of a job, so that a slow service leaves room for the others.
+# Concurrent requests of one process. A job has far more runs, so a slow service leaves room for the others.
 MAX_REQUESTS_PER_SERVICE: Final = 8
 _TURN_TIMEOUT_S: Final = 1.0
 

@@ -65,10 +65,6 @@ class Subscription(msgspec.Struct, frozen=True):
             raise BadSubscription("the keys of the subscription are invalid") from error
 
     @property
-    def is_encrypted(self) -> bool:
-        return urlsplit(self.endpoint).scheme == "https"
-
-    @property
     def host(self) -> str:
         return urlsplit(self.endpoint).hostname or ""
 
