@@ -124,7 +124,7 @@ class FrontendConnection(Protocol):
         return responding
 
     def register_body(self, producer: IPushProducer) -> None:
-        """Let `producer` be paused while the frontend does not read, and stopped if it needs no more."""
+        """Register the source of the request's body. It is paused while the frontend does not read."""
         self._has_producer = True
         self.transport.registerProducer(producer, True)
 

@@ -56,7 +56,7 @@ function createProblem(text) {
 }
 
 /** Show a message next to the list. `isNew`: add it to the browser's history. */
-export async function openMessage(url, isNew = true) {
+async function openMessage(url, isNew = true) {
   running.abort();
   running = new AbortController();
   setCurrent(new URL(url, location.href).pathname);

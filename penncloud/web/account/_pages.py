@@ -13,7 +13,7 @@ from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.oidc_provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import LoginSteps
-from penncloud.web.core.application import json_response, see_other, send_zip_file
+from penncloud.web.core.application import json_response, see_other, send_download
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path
@@ -163,7 +163,7 @@ class AccountPages(LoginSteps):
         """Send all data of the account."""
         name = request.login.name
         pieces = self._cloud.exports.zip(name, actor=name)
-        await send_zip_file(request, f"penncloud-{name}.zip", pieces)
+        await send_download(request, f"penncloud-{name}.zip", "application/zip", pieces)
 
     async def create_app_password(self, request: WebRequest) -> bytes:
         """Show a new app password. It is not shown again."""

@@ -9,6 +9,7 @@ from penncloud.services.cluster.machine_invitations import (
 )
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
 
@@ -55,5 +56,4 @@ class AddMachinePages(AdminPages):
 
 
 def _sentence(error: NotInvited) -> str:
-    text = str(error).replace("`", "")
-    return f"{text[:1].upper()}{text[1:]}."
+    return sentence(error).replace("`", "")

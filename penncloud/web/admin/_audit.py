@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.base.audit import AUDIT_KINDS, AuditKind
-from penncloud.web.admin._layout import AdminPages, send_csv_file
+from penncloud.web.admin._layout import CSV, AdminPages
+from penncloud.web.core.application import send_download
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -21,7 +22,7 @@ class AuditPages(AdminPages):
         return self._page(request, "audit", page=page, kind=kind, pending=self._cloud.audit.pending)
 
     async def download(self, request: WebRequest) -> None:
-        await send_csv_file(request, "audit-log.csv", self._cloud.audit.as_csv(_kind(request)))
+        await send_download(request, "audit-log.csv", CSV, self._cloud.audit.as_csv(_kind(request)))
 
 
 def _kind(request: WebRequest) -> AuditKind:

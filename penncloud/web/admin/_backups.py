@@ -37,9 +37,7 @@ class BackupPages(AdminPages):
         status = await plans.status()
         plan = status.plan
         if plan is None:
-            zone = (await self._cloud.people.get_many([request.login.name]))[
-                request.login.name
-            ].zone
+            zone = request.login.person.zone
             plan = Plan(target="", machine=self._context.cluster.machine, zone=str(zone))
         values = msgspec.structs.asdict(plan) | {"access_key_id": status.access_key_id}
         is_entered = bool(problem and request.form().all("target"))

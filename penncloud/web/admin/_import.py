@@ -16,7 +16,7 @@ from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.errors import sentence
-from penncloud.web.core.forms import MultipartFormParser, PartBegins, PartData
+from penncloud.web.core.forms import parse_multipart
 from penncloud.web.core.request import WebRequest
 
 # A list can grow when it is converted to UTF-8, and the form can have a file besides.
@@ -37,7 +37,7 @@ class _Entered:
 
     @property
     def digest(self) -> str:
-        """Tells whether the form was changed after its preview."""
+        """A hash of the form. It differs if the form was changed after its preview."""
         return hashlib.sha256(repr(self).encode()).hexdigest()
 
 
@@ -50,7 +50,8 @@ class ImportPages(AdminPages):
 
     async def submit(self, request: WebRequest) -> bytes:
         """Import a list if exactly this form has been previewed, and otherwise show its preview."""
-        fields = _fields(request)
+        parts = parse_multipart(request.getHeader("content-type") or "", request.data)
+        fields = {name: values[-1] for name, values in parts.items()}
         file = fields.pop("file", b"")
         texts = {name: value.decode(errors="replace") for name, value in fields.items()}
         request.check_csrf(texts.get("csrf", ""))
@@ -84,15 +85,3 @@ class ImportPages(AdminPages):
         return await self._long_page(
             request, "import", entered=entered, report=report, is_done=is_done, links=links
         )
-
-
-def _fields(request: WebRequest) -> dict[str, bytes]:
-    """Return the fields and files of a multipart form. Raises WebError."""
-    parts: dict[str, list[bytes]] = {}
-    pieces: list[bytes] = []
-    for event in MultipartFormParser(request.getHeader("content-type") or "").feed(request.data):
-        if isinstance(event, PartBegins):
-            pieces = parts[event.name] = []
-        elif isinstance(event, PartData):
-            pieces.append(event.data)
-    return {name: b"".join(each) for name, each in parts.items()}

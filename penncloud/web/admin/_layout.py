@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
-from typing import Any, ClassVar
+from collections.abc import Mapping
+from typing import Any, ClassVar, Final
 
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
+
+CSV: Final = "text/csv; charset=utf-8"
 
 
 class AdminPages(Pages):
@@ -31,14 +33,3 @@ class AdminPages(Pages):
             "has_tablets": not self._context.cluster.store.url,
             "done": self.done.get(request.query.text("done", ""), ""),
         }
-
-
-async def send_csv_file(
-    request: WebRequest, name: str, pieces: AsyncGenerator[bytes, None]
-) -> None:
-    # Before the headers, so that an early failure gets an ordinary response.
-    first = await anext(pieces)
-    request.setHeader("content-type", "text/csv; charset=utf-8")
-    request.setHeader("content-disposition", f'attachment; filename="{name}"')
-    await request.send(first)
-    await request.send_all(pieces)

@@ -46,7 +46,7 @@ class OverviewPages(ClusterPages):
         return see_other(request, f"/admin?done={action}")
 
     async def _graphs(self, request: WebRequest) -> Graphs | None:
-        """The updates by admin.js leave the graphs as they are."""
+        """Return the graphs, or None for an update by admin.js, which does not replace them."""
         return None if request.query.text("live", "") else await graphs_of(self._context, request)
 
     async def _known_servers(self, request: WebRequest) -> dict[str, Any]:

@@ -11,8 +11,8 @@ from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.joining.user_list import users_as_csv
-from penncloud.web.admin._layout import AdminPages, send_csv_file
-from penncloud.web.core.application import see_other
+from penncloud.web.admin._layout import CSV, AdminPages
+from penncloud.web.core.application import see_other, send_download
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -58,7 +58,7 @@ class UserPages(AdminPages):
         )
 
     async def download(self, request: WebRequest) -> None:
-        await send_csv_file(request, "users.csv", users_as_csv(self._cloud))
+        await send_download(request, "users.csv", CSV, users_as_csv(self._cloud))
 
     async def _names(self, search: str, found: Sequence[str], after: str) -> list[str]:
         """Return the usernames that follow `after`: more than a page if there are.

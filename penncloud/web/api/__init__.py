@@ -29,21 +29,12 @@ from penncloud.web.core.request import WebRequest
 
 def mount(app: Application, context: WebContext) -> None:
     app.set_error_body(ROOT, error_body)
-    own = (_users.own_api, _groups.own_api, _tokens.api)
     for api in (
-        *own,
-        _users.api,
-        _groups.api,
-        _joining.api,
-        _addresses.api,
-        _links.api,
-        _machine_invitations.api,
-        _operations.api,
-        _backups.api,
+        *(_users.own_api, _groups.own_api, _tokens.api),
+        *(_users.api, _groups.api, _joining.api, _addresses.api, _links.api),
+        *(_machine_invitations.api, _operations.api, _backups.api, _oidc.own_api, _oidc.api),
     ):
         api.mount(app, context)
-    _oidc.own_api.mount(app, context)
-    _oidc.api.mount(app, context)
 
     @cache
     def description() -> dict[str, Any]:

@@ -9,9 +9,8 @@ import msgspec
 from penncloud.services.backup_plan.plan import BadPlan, Plan
 from penncloud.services.backup_plan.plans import BackupStatus, NoPlan
 from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Refusal
 
 api = Endpoints(ADMIN_SCOPE)
@@ -49,7 +48,7 @@ async def get_backups(call: Call) -> BackupStatus:
     "/backups/plan",
     Refusal(409, "bad_plan", BadPlan),
     Refusal(409, "bad_key", BadKey),
-    Refusal(409, "upgrade_pending", UpgradePending),
+    UPGRADE_PENDING,
 )
 async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
     """Set the plan of automatic backups. With a new target, a backup begins at once."""

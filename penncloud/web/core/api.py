@@ -29,7 +29,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, Rights
 from penncloud.services.identity.sessions import Session
 from penncloud.services.identity.user_names import user_name
-from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_zip_file
+from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_download
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Download, Endpoint, FileBody, FileResponse, Refusal
 from penncloud.web.core.errors import WebError, sentence
@@ -194,7 +194,7 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
         try:
             result = await endpoint.function(Call(context, request.session.rights), **arguments)
             if isinstance(result, Download):
-                await send_zip_file(request, result.name, result.pieces)
+                await send_download(request, result.name, "application/zip", result.pieces)
                 return None
             if isinstance(result, FileResponse):
                 await result.send(request)

@@ -390,22 +390,20 @@ def json_response(request: WebRequest, value: Any) -> bytes:
     return msgspec.json.encode(value)
 
 
-async def send_zip_file(
-    request: WebRequest, name: str, pieces: AsyncGenerator[bytes, None]
+async def send_download(
+    request: WebRequest, name: str, content_type: str, pieces: AsyncGenerator[bytes, None]
 ) -> None:
-    """Send a download while it is written. If it fails after its first piece, the connection is aborted."""
+    """Send a file while it is written. If it fails after its first piece, the connection is aborted."""
     async with contextlib.aclosing(pieces):
         # Before the headers, so that an early failure gets an ordinary response.
         try:
             first = await anext(pieces)
         except TooManyExports as error:
             raise WebError(429, str(error)) from error
-        request.setHeader("content-type", "application/zip")
+        request.setHeader("content-type", content_type)
         request.setHeader("content-disposition", f'attachment; filename="{name}"')
         await request.send(first)
-        async for piece in pieces:
-            await request.send(piece)
-    request.finish()
+        await request.send_all(pieces)
 
 
 def see_other(request: WebRequest, path: str) -> bytes:

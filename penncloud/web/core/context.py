@@ -24,7 +24,7 @@ from penncloud.web.core.events import Events
 from penncloud.web.core.rendering import create_templates
 from penncloud.web.core.request import WebRequest
 
-# Of the output of a template. A row of a table is about two.
+# Pieces that `long_page` renders in one step. Jinja yields about two for each row of a table.
 _PIECES_PER_STEP: Final = 16
 
 

@@ -10,7 +10,7 @@ from penncloud.services.identity.profiles import find_zone
 from penncloud.web.core.request import WebRequest
 
 _COOKIE: Final = "penncloud_zone"
-# That of the request that is being answered. Macros write times, and do not see the values of their page.
+# The zone for the present request. Macros format times, and cannot see the variables of their page.
 reader_zone: Final[ContextVar[tzinfo]] = ContextVar("reader_zone", default=UTC)
 
 

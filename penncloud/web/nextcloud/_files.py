@@ -166,7 +166,7 @@ class SyncedFiles(DavFiles):
         return await super().prepare(resources, names)
 
     async def _read_shared_ids(self, resources: Sequence[File]) -> None:
-        """Read those of the user, or of the team folder in which the first resource is."""
+        """Read what the user shares, or the team if the first resource is in a team folder."""
         team = None
         if resources and (first := resources[0].entry).is_in_team_folder:
             team = await self.home.team_of(first.id if first.is_folder else first.folder)

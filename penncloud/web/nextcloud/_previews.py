@@ -63,6 +63,7 @@ class PreviewRoutes(Pages):
         if not is_valid_name(name):
             raise WebError(404, "There is no such user.")
         pixels = next((each for each in _AVATAR_PIXELS if each >= size), _AVATAR_PIXELS[-1])
+        # The large photo is a JPEG file.
         is_large = pixels > _SMALL_PHOTO_PIXELS and not request.path.endswith(b".png")
         photo = await self._cloud.people.photo(name, is_large=is_large)
         content = (

@@ -23,7 +23,7 @@ _MAX_REMEMBERED: Final = 2 * MAX_STREAMS
 class State(msgspec.Struct, frozen=True):
     """The data of an event.
 
-    urls: of all of them, by key. newest: the time of the latest.
+    urls: the address of each notification, by its key. newest: the time of the latest notification.
     alerts: the latest ones that a device may put on its screen now, the oldest first.
     """
 
@@ -52,10 +52,10 @@ async def state_of(cloud: Cloud, user: str, news: News) -> State:
 
 @frozen
 class NewsTopic:
-    """Streams ask for their feed at each heartbeat, so this reads nothing.
+    """The topic of a user's notifications.
 
-    Only a read tells which rows a feed has to watch. It leaves them in `_rows`, and changes the stamp, after
-    which the stream asks again.
+    Streams call `feed` at each heartbeat, so it reads nothing. Only `read` learns which rows the feed has to
+    watch. It stores them in `_rows` and returns a new stamp, and then the stream calls `feed` again.
     """
 
     _cloud: Cloud

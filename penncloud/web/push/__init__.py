@@ -28,7 +28,7 @@ api = Endpoints("push")
 async def list_push_devices(call: Call, paging: Paging) -> Page[ListedDevice]:
     """List your devices that get push messages. Only a browser can add itself."""
     devices = await call.cloud.feature(PushFeature).devices.listed(call.user)
-    return paging.cut(sorted(devices, key=lambda each: each.id), lambda each: each.id)
+    return paging.cut(devices, lambda each: each.id)
 
 
 @api.route("DELETE", "/push/devices/{id}", _NO_SUCH_DEVICE)

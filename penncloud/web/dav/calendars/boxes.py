@@ -21,7 +21,7 @@ _PRIVILEGES: Final = {
 
 
 class Box(Folder):
-    """The outbox, which is always empty, or else the inbox."""
+    """The inbox or the outbox of a user. The outbox is always empty."""
 
     may_configure = False
 
