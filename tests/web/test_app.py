@@ -2,6 +2,7 @@
 
 import json
 import re
+import tracemalloc
 from io import BytesIO
 
 from PIL import Image
@@ -43,6 +44,14 @@ class AppTests(ApiCase):
         answer = await browser.send("POST", "/share", b"x" * 1000, {"origin": "null"})
         self.assertEqual(answer.status, 303)
         self.assertIn("share it again", (await browser.get(answer.header("location"))).text)
+
+    async def test_share_of_a_visitor_is_not_kept_in_memory(self):
+        browser, video = self.frontend.browser(), bytes(20_000_000)
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        answer = await browser.send("POST", "/share", video)
+        self.assertEqual(answer.header("location"), "/share?problem=lost")
+        self.assertLess(tracemalloc.get_traced_memory()[1], len(video) // 2)
 
     async def test_page_that_the_service_worker_loads_leads_to_the_login(self):
         browser = self.frontend.browser()

@@ -156,6 +156,9 @@ class AppPages(Pages):
 
         return [(each, label(each)) for each in channels]
 
-    def share_without_worker(self, request: WebRequest) -> bytes:
+    async def share_without_worker(self, request: WebRequest) -> bytes:
         """Store nothing: the request has no CSRF token, so any site could have sent it."""
+        # A browser shows the response only after it has sent the whole body.
+        async for _ in request.body:
+            pass
         return see_other(request, "/share?problem=lost")

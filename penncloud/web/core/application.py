@@ -192,7 +192,8 @@ class Application(Klein):
         Raises WebError, TooManyBodies and the errors of `Body.read`.
         """
         if route.access == "open":
-            await request.load()
+            if not route.streamed:
+                await request.load()
             return
         is_change = request.method not in SAFE_METHODS
         is_program = route.access == "program"
