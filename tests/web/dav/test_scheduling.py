@@ -52,6 +52,17 @@ class SchedulingTests(HomeCase):
         await self.check(412, "PUT", MEETING, changed, if_schedule_tag_match=tag)
         await self.check(412, "DELETE", MEETING, if_schedule_tag_match=tag)
 
+    async def test_a_listing_of_all_calendars_has_the_schedule_tag_of_each_event(self):
+        await self.check(201, "MKCALENDAR", f"{HOME}work/")
+        await self.check(201, "PUT", f"{HOME}default/m.ics", event("private"))
+        tags = {}
+        for path in (f"{HOME}work/m.ics", f"{HOME}default/n.ics"):
+            meeting = event(path[-5:], f"ORGANIZER:{self.address('ann')}")
+            tags[path] = (await self.check(201, "PUT", path, meeting)).header("schedule-tag")
+        found = await self.find(HOME, "<c:schedule-tag/>", depth="infinity")
+        listed = {path: each[f"{CAL}schedule-tag"].text for path, each in found.items() if each}
+        self.assertEqual(listed, tags)
+
     async def test_the_inbox_has_the_invitation_and_a_deletion_can_be_silent(self):
         await self.bobs.put("m.ics", CalendarObject(self.meeting("bob", "ann")))
         everything = '<prop><getetag/></prop><c:filter><c:comp-filter name="VCALENDAR"/></c:filter>'

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import Any, Final
 
 from penncloud.services.base.concurrency import both
@@ -134,10 +135,13 @@ class CalendarHome(Home[Folder]):
     async def prepare(
         self, resources: Sequence[Node[Folder]], names: frozenset[str]
     ) -> Sequence[Node[Folder]]:
-        unread = {x.path[1]: x for x in resources if not x.is_collection and x.stored is None}
-        if _TAG in names and unread and (folder := next(iter(unread.values())).folder):
-            for stored in await folder.objects(list(unread)):
-                unread[stored.name].stored = stored
+        unread = [x for x in resources if _TAG in names and not x.is_collection and not x.stored]
+        # With `Depth: infinity`, they come from several calendars.
+        for folder, members in groupby(unread, lambda each: each.folder):
+            assert folder is not None
+            by_name = {each.path[1]: each for each in members}
+            for stored in await folder.objects(list(by_name)):
+                by_name[stored.name].stored = stored
         return await super().prepare(resources, names)
 
     def add_headers(self, resource: Node[Folder]) -> None:
