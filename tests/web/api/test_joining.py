@@ -5,8 +5,12 @@ import html
 import re
 from urllib.parse import parse_qsl, urlsplit
 
+from twisted.internet.defer import succeed
+
 from penncloud.platform.config import Cluster, Http
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster.configuration import ConfigurationReport
+from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import KEPT_S
 from penncloud.services.joining import imports
 from penncloud.store.table import Unavailable
@@ -256,6 +260,12 @@ class SettingsTests(JoiningCase):
         settings = await self.admin.call("PATCH", "/settings", {"sign_up": None})
         self.assertEqual(settings, {"sign_up": None, "default_quota_bytes": 0})
         self.assertEqual(await self.state(), (False, False, 0))
+
+    async def test_page_shows_a_machine_with_earlier_values_as_a_problem(self):
+        report = ConfigurationReport(errors={"machine-2": "the disk is full"})
+        self.patch(self.cloud.feature(ClusterFeature), "configuration", lambda: succeed(report))
+        page = await (await self.console()).get("/admin/settings")
+        self.assertRegex(page.text, r'class="problem"[^>]*>machine-2 .*the disk is full')
 
     async def test_other_servers_follow(self):
         other = Cloud(self.cloud.table, self.cloud.environment, self.cluster)
