@@ -167,7 +167,7 @@ export class Editor extends Squire {
   }
 
   setLink(address) {
-    const url = /^[^\s/]+@[^\s/]+$/.test(address) ? `mailto:${address}` : address;
+    const url = /^[^\s/:]+@[^\s/]+$/.test(address) ? `mailto:${address}` : address;
     this.makeLink(/^(?:https?|mailto):/i.test(url) ? url : `https://${url}`);
   }
 

@@ -63,6 +63,11 @@ class WritingJourney(Journey):
         page.get_by_role("link", name="Reply", exact=True).click()
         expect(self.editor(page).locator("blockquote b")).to_have_text("Bold")
         self.check_page(frida)
+        self.editor(page).press("Control+k")
+        insert("mailto:kim@example.org")
+        press("Enter")
+        link = self.editor(page).get_by_role("link", name="kim@example.org")
+        expect(link).to_have_attribute("href", "mailto:kim@example.org")
 
     def check_formatting(self, text: Locator) -> None:
         for tag, content in (("b", "Bold"), ("i", "Italic"), ("u", "Underlined")):
