@@ -16,7 +16,7 @@ from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.watch import WATCH
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.notices import Notices
-from penncloud.store.client.directory import NodeInfo
+from penncloud.store.client.directory import ClusterView, CoordinatorInfo, NodeInfo, TabletInfo
 from penncloud.store.table import Unavailable
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.test_jobs import Connection, JobsCase
@@ -202,6 +202,49 @@ class AlertTests(AlertCase):
         self.assertEqual(self.do(self.cloud.notifications.news("ada")).counts["health"], 1)
         self.do(self.cloud.accounts.set_administrator("ada", False))
         self.assertEqual(self.do(self.cloud.notifications.news("ada")).counts["health"], 0)
+
+
+class MachineTests(AlertCase):
+    def have(self, machines, copies, dead=0):
+        """Run these machines for ten minutes, with the data on `copies`."""
+        nodes = [
+            NodeInfo(role, f"{role}-{n}", f"192.0.2.{n}", 1, 1, state, machine=f"machine-{n}")
+            for n in machines
+            for state in ["dead" if n == dead else "live"]
+            for role in ("coordinator", "storage")
+        ]
+        coordinators = [
+            CoordinatorInfo(f"coordinator-{n}", "", 1, 1, "leader" if n == 1 else "follower", 1)
+            for n in machines
+        ]
+        members = [f"storage-{n}" for n in copies]
+        state = "ok" if len(copies) >= min(3, len(machines)) else "degraded"
+        tablets = [TabletInfo(1, 0, 1, 1, members[0], members, {}, state)]
+        self.directory.current = ClusterView(nodes, coordinators, tablets, copies=3)
+        self.advance(10 * MINUTE_S)
+
+    def test_a_machine_that_returns_causes_two_messages(self):
+        self.have([1, 2, 3], copies=[1, 2], dead=3)
+        self.have([1, 2, 3], copies=[1, 2])
+        self.assertEqual(self.told(), ["Problem: machine-3"])
+        self.have([1, 2, 3], copies=[1, 2, 3])
+        self.assertEqual(self.told(), ["Problem: machine-3", "Resolved: machine-3"])
+
+    def test_a_machine_that_is_replaced_causes_two_messages(self):
+        self.have([1, 2, 3], copies=[1, 2], dead=3)
+        self.have([1, 2, 3, 4], copies=[1, 2], dead=3)
+        self.have([1, 2, 3, 4], copies=[1, 2, 4], dead=3)
+        self.have([1, 2, 4], copies=[1, 2, 4])
+        self.assertEqual(self.told(), ["Problem: machine-3", "Resolved: machine-3"])
+
+    def test_earlier_warnings_are_not_over_while_a_machine_is_down(self):
+        for dead in (0, 2, 0):
+            self.have([1, 2], copies=[1] if dead else [1, 2], dead=dead)
+        self.assertEqual(self.told()[1:], ["Problem: machine-2", "Resolved: machine-2"])
+
+    def test_copies_that_are_missing_without_a_failure_are_told(self):
+        self.have([1, 2, 3], copies=[1, 2])
+        self.assertEqual(self.told(), ["Warning: tablets, copies"])
 
 
 class TrialTests(AlertCase):

@@ -68,38 +68,43 @@ def on_machines(view, *numbers, dead=0):
 
 class MachineTests(SynchronousTestCase):
     def test_each_way_of_not_surviving_is_a_warning_of_its_own(self):
-        """So accepting one machine does not hide that one of three is down."""
+        """So accepting one machine does not hide that one of three hosts is down."""
+        hosts = on_machines(healthy(), 1, 2, 3, dead=3)
+        nodes = [replace(each, machine="", host=each.machine) for each in hosts.nodes]
         views = [
             on_machines(healthy(), 1, 2, 3),
             on_machines(healthy(), 1, 1, 1),
-            on_machines(healthy(), 1, 2, 3, dead=3),
+            replace(hosts, nodes=nodes),
         ]
         self.assertEqual(
             [(each.level, each.id) for view in views for each in check_survival(view)],
             [("ok", "machines"), ("warn", "machines:1-of-1"), ("warn", "machines:2-of-3")],
         )
 
-    def test_a_machine_that_is_down_is_one_problem(self):
-        found = {x.subject: x for x in check_cluster(on_machines(healthy(), 1, 2, 3, dead=3), 3)}
-        self.assertEqual(found["machine-3"].level, "bad")
-        self.assertIn("coordinator-3, storage-3", found["machine-3"].text)
-        self.assertNotIn("storage-3", found)
+    def problems(self, *tablets):
+        view = replace(on_machines(healthy(), 1, 2, 3, dead=3), tablets=list(tablets))
+        return [x for x in (*check_cluster(view, 3), *check_survival(view)) if x.level != "ok"]
 
-    def test_what_follows_from_a_lost_machine_leads_back_to_it(self):
-        """No agent is left there that could start a single server."""
-        view = on_machines(healthy(), 1, 2, 3, dead=3)
-        view = replace(view, tablets=[tablet(1, "degraded", members=2)])
-        found = {x.subject: x for x in check_cluster(view, 3)}
-        self.assertIn("`penncloud up`", found["machine-3"].advice)
-        for subject in ("coordinators", "tablets", "copies"):
-            self.assertEqual(found[subject].advice, "start machine-3 again, or replace it")
-        self.assertEqual(found["copies"].text, "1 tablet has fewer than 3 copies: 1")
+    def test_a_machine_that_is_down_is_one_problem(self):
+        [found] = self.problems(tablet(1, "degraded", members=2))
+        self.assertEqual((found.level, found.subject), ("bad", "machine-3"))
+        self.assertIn("coordinator-3, storage-3", found.text)
+        self.assertIn("does not survive the loss of machine-1 or machine-2", found.text)
+        self.assertIn("`penncloud up`", found.advice)
+
+    def test_a_lost_machine_does_not_hide_that_data_is_unavailable(self):
+        found = self.problems(tablet(1, "unavailable"), tablet(2, "damaged"))
+        self.assertEqual(
+            [each.id for each in found],
+            ["machine-3:down", "tablets:unavailable", "tablets:damaged"],
+        )
 
     def test_two_machines_are_told_to_add_one(self):
         view = on_machines(healthy(), 1, 2, 2)
         view = replace(view, coordinators=view.coordinators[:2], tablets=[tablet(1, members=2)])
         found = {x.subject: x for x in check_cluster(view, 3)}
         self.assertEqual(found["coordinators"].text, "2: too few for a failover")
+        self.assertEqual(found["copies"].text, "1 tablet has fewer than 3 copies: 1")
         for subject in ("coordinators", "copies"):
             self.assertIn("`penncloud node invite`", found[subject].advice)
 

@@ -11,11 +11,12 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 import msgspec
-from attrs import define, field
+from attrs import define, evolve, field
 from msgspec.structs import replace
 
 from penncloud.services.base.findings import LEVELS, Finding, Level
-from penncloud.services.health.checks import Checkup
+from penncloud.services.health.checks import SERVERS, Checkup
+from penncloud.services.health.cluster_findings import COPYING, DOWN, MISSING_COPIES
 
 # The time between the checks that confirm a change.
 RECHECK_S: Final = 60.0
@@ -75,11 +76,12 @@ def follow(
     is_silent: Callable[[str, Finding], bool],
 ) -> Changes:
     """Apply a checkup. `is_silent(check, finding)` is true for problems that are not announced."""
+    checkup = _with_recovery(alerts, checkup)
     present: dict[str, tuple[str, Finding]] = {}
     for level in LEVELS[:-1]:
         for check, result in checkup.results.items():
             for each in result.findings:
-                if each.level == level and each.subject not in result.unknown:
+                if each.level == level and result.knows(each):
                     present.setdefault(each.id, (check, each))
     new = [id_ for id_ in present if id_ not in alerts][: max(0, MAX_ALERTS - len(alerts))]
     changes = Changes()
@@ -91,7 +93,7 @@ def follow(
             if alert.level != "ok" and not alert.is_told and not is_silent(check, finding):
                 alert = replace(alert, is_told=True)
                 changes.begun.append(finding)
-        elif found is not None and known.finding.subject not in found.unknown:
+        elif found is not None and found.knows(known.finding):
             alert = _follow_absent(known, now)
             if alert.level != known.level:
                 changes.over.append(id_)
@@ -101,6 +103,17 @@ def follow(
         if alert.level != "ok" or alert.change or (alert.ends and now - alert.ended < REMEMBERED_S):
             changes.alerts[id_] = alert
     return changes
+
+
+def _with_recovery(alerts: Mapping[str, Alert], checkup: Checkup) -> Checkup:
+    """Count the copying after a failure as a part of it: it is no new problem, and delays the end."""
+    down = {id_ for id_, each in alerts.items() if each.is_told and each.finding.key == DOWN}
+    servers = checkup.results.get(SERVERS)
+    if not down or servers is None or all(each.key != COPYING for each in checkup.findings):
+        return checkup
+    back = down - {each.id for each in servers.findings}
+    servers = evolve(servers, unknown={*servers.unknown, *back, *MISSING_COPIES})
+    return evolve(checkup, results={**checkup.results, SERVERS: servers})
 
 
 def _follow_present(alert: Alert, finding: Finding, now: float) -> Alert:

@@ -61,10 +61,13 @@ _log = Logger()
 
 @frozen
 class Result:
-    """The findings of a check. It cannot tell now how the subjects in `unknown` are."""
+    """The findings of a check. It cannot tell now about the subjects and ids in `unknown`."""
 
     findings: Sequence[Finding] = ()
     unknown: Collection[str] = ()
+
+    def knows(self, finding: Finding) -> bool:
+        return finding.subject not in self.unknown and finding.id not in self.unknown
 
 
 @frozen
@@ -197,13 +200,16 @@ class Checks:
         lost = cluster_findings.lost_machines(view.nodes)
         return Result(
             cluster_findings.check_cluster(view, self._common.cluster.replication_factor),
-            {node.id for machine in lost for node in machine.nodes},
+            {node.id for machine in lost for node in machine.nodes}
+            | cluster_findings.effects_of_lost_machines(view)
+            # A coordinator that is down does not make too few of them enough.
+            | ({"coordinators:few"} if lost else set()),
         )
 
     async def _check_machines(self) -> Result:
         findings = cluster_findings.check_survival(await self.view())
-        copying = [each.subject for each in findings if each.key == cluster_findings.COPYING]
-        return Result(findings, copying)
+        is_known = any(each.key != cluster_findings.COPYING for each in findings)
+        return Result(findings, () if is_known else [cluster_findings.MACHINES])
 
     async def _check_reports(self) -> Result:
         nodes, reports = await self.reports()

@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from penncloud.services.base.findings import Finding, Level
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
 
 MACHINES: Final = "machines"
 COPYING: Final = "copying"
+DOWN: Final = "down"
+# The ids of the warnings that last until missing copies are restored.
+MISSING_COPIES: Final = ("tablets:degraded", "copies", "lag")
 _LAG_WARN: Final = 10_000
 _SERVERS_PAGE: Final = "/admin/servers"
 _TABLETS_PAGE: Final = "/admin/tablets"
@@ -18,13 +23,14 @@ _TABLETS_PAGE: Final = "/admin/tablets"
 
 def check_cluster(view: ClusterView, replication_factor: int) -> list[Finding]:
     """Check servers, coordinators and tablets."""
-    findings = [*_check_nodes(view.nodes)]
+    findings = [*_check_nodes(view)]
     # A cloud that stores its data in PostgreSQL has no coordinators.
     if view.coordinators:
         is_single = len({(node.host, node.pid) for node in view.nodes}) == 1 < len(view.nodes)
         findings += _check_coordinators(view, 1 if is_single else 3)
         findings += _check_tablets(view, 1 if is_single else replication_factor)
-    return findings
+    effects = effects_of_lost_machines(view)
+    return [each for each in findings if each.id not in effects]
 
 
 def check_survival(view: ClusterView) -> list[Finding]:
@@ -34,6 +40,8 @@ def check_survival(view: ClusterView) -> list[Finding]:
         return []
     if result.level == "any":
         return [Finding("ok", MACHINES, result.sentence)]
+    if lost_machines(view.nodes):
+        return []  # The finding about that machine says it.
     if result.level == "copying":
         advice = "wait, and keep all machines running; `penncloud status` shows the progress"
         return [Finding("warn", MACHINES, result.sentence, advice, COPYING, _TABLETS_PAGE)]
@@ -54,13 +62,18 @@ def lost_machines(nodes: Sequence[NodeInfo]) -> list[Machine]:
     return [each for each in by_machine(nodes) if each.state == "dead" and each.nodes[0].machine]
 
 
-def _lost_machine_advice(view: ClusterView, role: str) -> str:
-    """Return what to do if all dead servers of a role are on lost machines, or ""."""
-    dead = [node for node in view.nodes if node.role == role and node.state == "dead"]
-    names = dict.fromkeys(node.machine for node in dead)
-    if not names or not names.keys() <= {each.name for each in lost_machines(view.nodes)}:
-        return ""
-    return f"start {' and '.join(names)} again, or replace {'it' if len(names) == 1 else 'them'}"
+def effects_of_lost_machines(view: ClusterView) -> set[str]:
+    """Return the ids of the findings that would only repeat that a machine is down."""
+    lost = [node for machine in lost_machines(view.nodes) for node in machine.nodes]
+
+    def explains(role: str) -> bool:
+        dead = [node for node in view.nodes if node.role == role and node.state == "dead"]
+        return bool(dead) and all(node in lost for node in dead)
+
+    effects = set(MISSING_COPIES if explains("storage") else ())
+    if explains("coordinator") and any(each.role == "leader" for each in view.coordinators):
+        effects.add(f"coordinators:{DOWN}")
+    return effects
 
 
 def _growth_advice(view: ClusterView) -> str:
@@ -81,16 +94,14 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
             "coordinators",
             "no leader",
             f"start more coordinators: {count // 2 + 1} of {count} have to be running",
-            "down",
+            DOWN,
             _SERVERS_PAGE,
         )
     elif dead:
-        advice = (
-            _lost_machine_advice(view, "coordinator") or f"run `penncloud node start {min(dead)}`"
-        )
+        advice = f"run `penncloud node start {min(dead)}`"
         level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
         yield Finding(
-            level, "coordinators", f"{', '.join(sorted(dead))} down", advice, "down", _SERVERS_PAGE
+            level, "coordinators", f"{', '.join(sorted(dead))} down", advice, DOWN, _SERVERS_PAGE
         )
     elif count < minimum:
         yield Finding(
@@ -104,7 +115,8 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         yield Finding("ok", "coordinators", f"{count}, leader {leaders[0]}")
 
 
-def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
+def _check_nodes(view: ClusterView) -> Iterable[Finding]:
+    nodes = view.nodes
     missing = [node for node in nodes if node.state in ("dead", "suspected")]
     if len(missing) == len(nodes):
         advice = "run `penncloud up`, or with systemd `systemctl start penncloud.target`"
@@ -117,19 +129,23 @@ def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
 
     lost = lost_machines(nodes)
     for machine in lost:
-        level: Level = "bad" if "bad" in map(level_of, machine.nodes) else "warn"
+        is_bad = any(x.role == "coordinator" or level_of(x) == "bad" for x in machine.nodes)
+        level: Level = "bad" if is_bad else "warn"
         since_s = min(node.seen_s for node in machine.nodes)
         text = f"down for {_duration(since_s)}, with {', '.join(node.id for node in machine.nodes)}"
+        if view.coordinators:
+            rest = replace(view, nodes=[node for node in nodes if node.state != "dead"])
+            text += f". {survival(rest).sentence.removesuffix('.')}"
         advice = (
             f"check the power and the network of {machine.host}, and start its service or `penncloud up`"
             f" there; replace it if it is broken, and run `penncloud node remove {machine.name}`"
         )
-        yield Finding(level, machine.name, text, advice, "down", _SERVERS_PAGE)
+        yield Finding(level, machine.name, text, advice, DOWN, _SERVERS_PAGE)
     for node in missing:
         if not any(node in machine.nodes for machine in lost):
             text = f"{node.state} for {_duration(node.seen_s)}"
             advice = f"run `penncloud node start {node.id}`, or check its log on {node.host}"
-            yield Finding(level_of(node), node.id, text, advice, "down", _SERVERS_PAGE)
+            yield Finding(level_of(node), node.id, text, advice, DOWN, _SERVERS_PAGE)
     if not missing:
         yield Finding("ok", "servers", f"all {len(nodes)} running")
 
@@ -138,12 +154,10 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
     by_state: dict[str, list[int]] = {}
     for tablet in view.tablets:
         by_state.setdefault(tablet.state, []).append(tablet.id)
-    lost = _lost_machine_advice(view, "storage")
     advice = {
         "unavailable": "start the storage servers that have them (see `penncloud status`)",
         "damaged": "see the server's log; restore a backup if there is no intact copy",
-        "degraded": lost
-        or "start the missing storage servers or add one; copies are then restored",
+        "degraded": "start the missing storage servers or add one; copies are then restored",
     }
     for state, text in advice.items():
         if ids := by_state.get(state):
@@ -158,8 +172,7 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
             "warn",
             "copies",
             f"{subject} fewer than {replication_factor} copies: {_join(few)}",
-            lost
-            or _growth_advice(view)
+            _growth_advice(view)
             or f"run at least {replication_factor} storage servers on separate hosts",
             url=_TABLETS_PAGE,
         )
