@@ -180,6 +180,19 @@ class LeavingOrganizerTest(InvitationCase):
         await self.delete_owner("ada")
         await self.assert_cancelled_by("ada")
 
+    async def test_deleting_a_user_declines_the_invitations_also_with_an_heir(self):
+        await self.invite()
+        await self.receive("bob", "REQUEST", vevent(*self.people(EVE, "bob"), uid="far"))
+        for user in ("bob", "cy"):
+            await self.answer(user, "ACCEPTED")
+        await self.sent()
+        await self.delete_owner("bob")
+        self.assertEqual(await self.mailed(), [(self.address("bob"), "Declined")])
+        await self.delete_owner("cy", "ada")
+        answers = await self.answers("ada")
+        self.assertEqual([answers["bob"], answers["cy"]], ["DECLINED"] * 2)
+        self.assertEqual(len(await self.times("ada")), 4)
+
     async def test_deleting_a_group_cancels_also_its_private_meetings(self):
         await self.invite("CLASS:PRIVATE", key=LAB)
         await self.delete_owner("lab")

@@ -83,6 +83,7 @@ class CalendarsFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         for view in await self.calendars.owned_by(owner):
+            await self._scheduling.decline_all(view)
             await self._scheduling.forget(view)
         async for view in visited(self.calendars, owner):
             await self._scheduling.forget(view, owner)

@@ -190,6 +190,13 @@ class Scheduling:
         # Undelivered messages would be deleted with their owner.
         await self.dispatch.run(view.owner)
 
+    async def decline_all(self, view: CalendarView) -> None:
+        """Decline and delete the coming invitations in a calendar whose owner leaves."""
+        async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
+            if INVITED in item.notes:
+                with suppress(NoSuchObject):
+                    await view.delete(item.name)
+
     async def _twin(self, change: Change, content: CalendarObject) -> Item | None:
         """Return the same person's copy of an event in another calendar that the user can change."""
         view = change.view
