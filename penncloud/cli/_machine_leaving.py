@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import msgspec
 from attrs import evolve
+from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli._cluster import (
     add_data_option,
@@ -36,6 +37,7 @@ from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
+from penncloud.store.client.connect import connect_table
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
 from penncloud.store.coordinator.invitations import bar_machine, read_invitations
 from penncloud.store.coordinator.machines import by_machine, survival
@@ -132,6 +134,7 @@ async def _move_away(
             " to end the cloud, use `penncloud down`"
         )
     print(f"Without {machine}, {removal.survival_with(len(staying), view.copies)}.", flush=True)
+    await _warn_of_backups(arguments, environment, machine)
     _confirm(arguments, f"Take {machine} out of the cloud?")
     await _drain(coordinators, topology, draining=True)
 
@@ -157,6 +160,28 @@ async def _move_away(
     await removal.forget_report(coordinators, machine)
     # This ends the right of this command, too.
     await bar_machine(coordinators, topology.number)
+
+
+async def _warn_of_backups(
+    arguments: argparse.Namespace, environment: Environment, machine: str
+) -> None:
+    # The other `node` commands do not need the services.
+    from penncloud.services.backup_plan.feature import BackupPlanFeature
+    from penncloud.services.cloud import Cloud
+
+    cluster = get_cluster(arguments)
+    table = connect_table(environment, cluster)
+    table.start()
+    try:
+        stored, _ = await Cloud(table, environment, cluster).feature(BackupPlanFeature).plans.read()
+    finally:
+        await maybeDeferred(table.stop)
+    if stored is not None and stored.plan.machine == machine:
+        print(
+            f"The automatic backups are in {stored.plan.target} on this machine. No more are made until"
+            " you choose another machine or target with `penncloud backup-plan set`. Keep that directory.",
+            flush=True,
+        )
 
 
 async def _drain(coordinators: CoordinatorClient, topology: Topology, *, draining: bool) -> None:

@@ -120,11 +120,12 @@ class _Join:
         self._environment = environment
         self._layout = layout
         self._arguments = arguments
-        self._joining = Joining(environment, token, layout)
         self._stop = stop_on_signals(environment.reactor, self._kill)
         self._was_there = layout.root.exists()
         self._lock = ExitStack()
         self._lock.callback(lock_directory(layout).release)
+        check_directory(layout)  # Another attempt may have ended since the first check.
+        self._joining = Joining(environment, token, layout)
         self._topology: Topology | None = None
         # The servers run in one of these.
         self._cluster: LocalCluster | None = None

@@ -50,12 +50,15 @@ class AdmissionFailed(PennCloudError):
 
 
 class Admission:
-    """One attempt to join. Methods raise AdmissionFailed, and can be repeated."""
+    """One attempt to join. Methods raise AdmissionFailed, and can be repeated.
 
-    def __init__(self, environment: Environment, token: Token) -> None:
+    With the secret `attempt` of an earlier one, it continues that.
+    """
+
+    def __init__(self, environment: Environment, token: Token, attempt: bytes = b"") -> None:
         self._environment = environment
         self._token = token
-        self._attempt = environment.entropy(SECRET_BYTES)
+        self.attempt = attempt or environment.entropy(SECRET_BYTES)
         self._addresses = list(token.coordinators)
         self._has_reached = False
 
@@ -64,7 +67,7 @@ class Admission:
 
         An empty `host` is the address at which the cloud sees this machine. The token is not used up.
         """
-        call = Check(self._token.secret, self._attempt, host, list(ports))
+        call = Check(self._token.secret, self.attempt, host, list(ports))
         checked = await self._call(call, Checked)
         ahead_s = self._environment.now() - checked.now
         if abs(ahead_s) > MAX_CLOCK_DIFFERENCE_S:
@@ -82,7 +85,7 @@ class Admission:
         """
         keys = [(role, new_key()) for role in (ADMIN, *(one for one in roles if one != ADMIN))]
         public = [(role, public_bytes(key)) for role, key in keys]
-        call = Admit(self._token.secret, self._attempt, public, list(hosts))
+        call = Admit(self._token.secret, self.attempt, public, list(hosts))
         admitted = await self._call(call, Admitted)
         mark_grown(tls)
         replace_file(tls / "ca.pem", admitted.roots, 0o644)
@@ -93,7 +96,7 @@ class Admission:
 
     async def withdraw(self) -> None:
         """Undo `admit`, if it had an effect: the certificates are refused, and the token works again."""
-        await self._call(Withdraw(self._token.secret, self._attempt), Done)
+        await self._call(Withdraw(self._token.secret, self.attempt), Done)
 
     async def _call(self, message: msgspec.Struct, answer: type[_T]) -> _T:
         clock = self._environment.reactor

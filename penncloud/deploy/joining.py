@@ -1,6 +1,7 @@
 """Makes an empty data directory a machine of a cloud, or leaves both as they were.
 
-Everything that can be checked is checked before the token is used.
+Everything that can be checked is checked before the token is used. If the process is killed before the
+configuration is complete, the next attempt finds its secret, with which the used token works again.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import AsyncIterator, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 from attrs import evolve, frozen
@@ -19,7 +21,7 @@ from penncloud.deploy import cloud_configuration
 from penncloud.deploy.admission import Admission, AdmissionFailed, Checked, Token
 from penncloud.deploy.certificates import certificate_hosts
 from penncloud.deploy.configuration import Setting, write_configuration
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.machine_removal import (
     forget_report,
     forget_servers,
@@ -54,7 +56,7 @@ _ANY_ADDRESS: Final = ("0.0.0.0", "::")
 # Other machines connect to the main ports of these roles. They reach mail servers at `proxy_port`.
 _INTERNAL_ROLES: Final = ("coordinator", "storage", "http", "agent")
 # A directory with only these counts as empty. A new file system has lost+found.
-_HARMLESS_FILES: Final = ("LOCK", "lost+found")
+_HARMLESS_FILES: Final = ("LOCK", "lost+found", "JOINING.new")
 
 
 @frozen
@@ -66,13 +68,16 @@ class Plan:
 
 
 def check_directory(layout: Layout) -> None:
-    """Raise ConfigurationError unless the data directory is missing or empty."""
+    """Raise ConfigurationError unless the data directory is missing, empty, or left by a killed attempt."""
     try:
+        if layout.joining.exists():
+            return
         names = [path.name for path in layout.root.iterdir()] if layout.root.exists() else []
         if layout.first_configuration("agent").exists():
             raise ConfigurationError(
                 f"{layout.root} is already a machine of a cloud: start it with `penncloud up --data"
-                f" {layout.root}`, or join with another directory in --data"
+                f" {layout.root}`, which also completes an interrupted join. For a further machine, use"
+                " another directory in --data"
             )
         used = [
             name
@@ -90,16 +95,21 @@ def check_directory(layout: Layout) -> None:
 
 def clear_directory(layout: Layout, *, keep_root: bool) -> None:
     """Delete what an attempt has written to a directory that has passed `check_directory`."""
+    _delete_all(layout, keep=[layout.joining])
+    layout.joining.unlink(missing_ok=True)
+    if not keep_root:
+        with contextlib.suppress(OSError):
+            layout.root.rmdir()
+
+
+def _delete_all(layout: Layout, keep: Sequence[Path]) -> None:
     for path in layout.root.iterdir():
-        if path.name == "lost+found":
+        if path.name == "lost+found" or path in keep:
             continue
         if path.is_dir():
             shutil.rmtree(path, ignore_errors=True)
         else:
             path.unlink(missing_ok=True)
-    if not keep_root:
-        with contextlib.suppress(OSError):
-            layout.root.rmdir()
 
 
 class Joining:
@@ -109,8 +119,9 @@ class Joining:
         self._environment = environment
         self._token = token
         self._layout = layout
-        self._admission = Admission(environment, token)
-        self._has_asked = False
+        self._has_asked = layout.joining.exists()
+        attempt = layout.joining.read_bytes() if self._has_asked else b""
+        self._admission = Admission(environment, token, attempt)
 
     async def check(self, options: Options) -> Plan:
         """Check the token, the clock, the version and the ports. This changes nothing."""
@@ -129,6 +140,9 @@ class Joining:
         """Use the token, and write the machine's certificates and configuration. Return its topology."""
         layout, planned = self._layout, plan.topology
         roles = [*(server.role for server in planned.servers), "agent"]
+        _delete_all(layout, keep=[layout.lock, layout.joining])
+        layout.create()
+        replace_file(layout.joining, self._admission.attempt, 0o600)
         self._has_asked = True
         admitted = await self._admission.admit(layout.tls, roles, certificate_hosts(planned))
         shared = cloud_configuration.decode(admitted.configuration)
@@ -139,6 +153,7 @@ class Joining:
         )
         write_configuration(layout, topology, plan.settings)
         cloud_configuration.apply_configuration(layout, topology, shared.values, shared.paths)
+        layout.joining.unlink()
         return topology
 
     async def withdraw(self) -> None:

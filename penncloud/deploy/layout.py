@@ -2,6 +2,7 @@
 
 DIR/LOCK            locked by the agent; contains its pid
 DIR/RESTORING/      exists until `penncloud restore` has made a new cloud here, and is locked while it runs
+DIR/JOINING         secret of `penncloud join`, until it has written the whole configuration
 DIR/cluster.json    addresses and pids of all servers (`cluster_file`)
 DIR/tls/            certificates and keys of the servers and of the administrator
 DIR/tls/authority/  the certificate authority, mode 700
@@ -39,6 +40,10 @@ class Layout:
     @property
     def restoring(self) -> Path:
         return self.root / "RESTORING"
+
+    @property
+    def joining(self) -> Path:
+        return self.root / "JOINING"
 
     @property
     def cluster_file(self) -> Path:

@@ -178,6 +178,10 @@ class LocalCluster:
     async def start(self, options: Options, settings: Sequence[Setting]) -> None:
         """Configure and start the servers. Raises ConfigurationError."""
         layout, environment = self._layout, self._environment
+        if layout.joining.exists():
+            raise ConfigurationError(
+                f"`penncloud join` was interrupted in {layout.root}: run the same command again"
+            )
         starting = Deferred.fromCoroutine(self._launcher.start())
         await end_orphans(layout, environment.reactor, Agent().stop_wait_s)
         remove_obsolete_keys(layout)

@@ -23,6 +23,17 @@ WRONG_CLOCK = (
 )
 
 
+def killed_at(function):
+    """Return a prefix with which the process dies when it calls a function of `penncloud.deploy`."""
+    module = "penncloud.deploy." + function.partition(".")[0]
+    return (
+        sys.executable,
+        "-c",
+        f"import os, sys, {module}; penncloud.deploy.{function} = lambda *_: os._exit(9);"
+        " from penncloud.cli._main import main; del sys.argv[1:4]; main()",
+    )
+
+
 def until_status(machine, *sentences):
     def output():
         return machine.run("status", expect=None)
@@ -55,11 +66,28 @@ class LoopbackTests(SynchronousTestCase):
         load.check(fourth)
 
     @long_test
+    def test_a_killed_join_is_repeated_or_completed(self):
+        first, second = self.machines.up("--single"), self.machines.new()
+        join = ("join", first.invite(), "--detach", *second.options)
+        for step in ("joining.write_configuration", "cloud_configuration.apply_configuration"):
+            second.run(*join, prefix=killed_at(step), expect=9)
+            self.assertIn("run the same command again", second.run("up", "--detach", expect=2))
+        second.run(*join, prefix=killed_at("local_cluster.LocalCluster.start"), expect=9)
+        self.assertIn("completes an interrupted join", second.run(*join, expect=2))
+        second.run("up", "--detach")
+        until_status(first, "survives the loss of machine-2")
+
+    @long_test
     def test_machines_leave_until_one_is_left(self):
         first = self.machines.up("--single")
         load = Load(self, self.machines.all)
         second, third = self.machines.join(first), self.machines.join(first)
-        self.assertIn("two machines", first.run("node", "leave", expect=2))
+        backups = f"{first.layout.root}-backups"
+        first.run("backup-plan", "set", backups, f"--key-file={backups}.key")
+        self.assertNotIn("backups", second.run("node", "leave", expect=2))
+        question = first.run("node", "leave", expect=2)
+        self.assertIn("two machines", question)
+        self.assertIn(f"backups are in {backups} on this machine", question)
         first.run("node", "leave", "--yes")
         self.assertEqual(list(first.layout.root.rglob("*.key")), [])
         self.assertIn("has left its cloud", first.run("up", expect=2))
