@@ -175,7 +175,9 @@ class SenderCheck:
         proof = result
         if result == "none":
             proof = await self._check_dmarc(from_domain, _ASSUMED, spf_result, dkim)
-        is_near = any(_is_related(from_domain, _valid_domain(each)) for each in self._local_domains)
+        is_near = any(
+            dmarc.is_related(from_domain, _valid_domain(each)) for each in self._local_domains
+        )
         return SenderVerdict(
             field,
             from_domain if result == "pass" else "",
@@ -248,7 +250,7 @@ class SenderCheck:
             if result not in ("pass", "temperror"):
                 return "fail"
             if lookup.is_assumed:  # Without records, DNS tells no organizational domain.
-                return result if _is_related(domain, other) else "fail"
+                return result if dmarc.is_related(domain, other) else "fail"
             aligning = dmarc.is_aligned(self._dns, domain, other, is_strict=is_strict)
             try:
                 return result if await self._limit_time(aligning) else "fail"
@@ -286,10 +288,6 @@ class SenderCheck:
 
 def _start(coroutine: Coroutine[Any, Any, _T]) -> Deferred[_T]:
     return Deferred.fromCoroutine(coroutine)
-
-
-def _is_related(domain: str, other: str) -> bool:
-    return dmarc.is_within(other, domain) or dmarc.is_within(domain, other)
 
 
 def _authors(fields: Sequence[bytes]) -> list[NamedAddress]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from attrs import evolve
+from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.platform.config import Cluster, Role
@@ -10,6 +11,7 @@ from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
+from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.destinations import Destination, LocalRecipient
 from penncloud.services.mail.junk import judging, learning
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
@@ -97,6 +99,18 @@ class SpamCase(TestCase):
         status = await self.mail.junk_filter("bob").status()
         return status.junk, status.good
 
+    async def move_and_undo(self, found, target, *, is_learned_between):
+        changes = self.mail.bulk_changes(self.box)
+        change = BulkChange("move", target, [(found.folder, found.uid)])
+        change = await changes.run(await changes.start(change))
+        if is_learned_between:
+            await self.train("bob")
+        await changes.run(replace(change, is_undo=True, is_complete=False))
+        await self.train("bob")
+
+    async def is_known(self, address):
+        return (await Learned(self.world.table, "bob").knowledge()).has_written_to(address)
+
 
 class JudgingTests(SpamCase):
     async def test_nothing_is_flagged_until_good_mail_is_known(self):
@@ -161,12 +175,21 @@ class JudgingTests(SpamCase):
             self.assertTrue(knowledge.has_written_to(sender), sender)
             self.assertEqual(await self.folder_of(junk(1, sender), client=SERVER), "inbox")
 
-    async def test_undoing_junk_makes_no_sender_known(self):
+    async def test_moving_back_from_junk_makes_no_sender_known(self):
         moved = await self.box.move("inbox", [(await self.receive(junk(1))).uid], "junk")
         await self.box.move("junk", moved.values(), "inbox")
         await self.train("bob")
-        knowledge = await Learned(self.world.table, "bob").knowledge()
-        self.assertFalse(knowledge.has_written_to("offer1@pills.example"))
+        self.assertFalse(await self.is_known("offer1@pills.example"))
+
+    async def test_forged_junk_leaves_its_real_sender_known(self):
+        await self.upload(b"To: ann@x.org, al@y.org\r\n\r\nHello\r\n", "sent")
+        claim = "Authentication-Results: other; dmarc=pass header.from=x.org\r\n"
+        await self.receive(junk(1, "ann@x.org", claim), client=STRANGER)
+        await self.receive(junk(2, "al@y.org"), client=SERVER)  # SPF passes for another domain.
+        await self.box.move("inbox", [1, 2], "junk")
+        self.assertEqual(await self.counts(), (2, 0))
+        self.assertTrue(await self.is_known("ann@x.org"))
+        self.assertTrue(await self.is_known("al@y.org"))
 
     async def test_filters_come_first_and_junk_is_not_forwarded(self):
         await self.teach()
@@ -241,6 +264,26 @@ class LearningTests(SpamCase):
         await self.box.move("junk", moved.values(), "inbox")
         await self.train("bob")
         self.assertEqual(await learned.knowledge(), before)
+
+    async def test_undo_teaches_nothing_and_restores_the_known_senders(self):
+        await self.upload(b"To: ann@x.org\r\n\r\nHello\r\n", "sent")
+        await self.teach()
+        learned = Learned(self.world.table, "bob")
+        before = await learned.knowledge()
+        moves = [("ann@x.org", "junk"), ("shop@x.org", "inbox"), ("shop@x.org", "trash")]
+        for number, (sender, target) in enumerate(2 * moves):
+            found = await self.receive(junk(50 + number, sender), client=SERVER)
+            await self.move_and_undo(found, target, is_learned_between=number >= len(moves))
+            self.assertEqual(await self.counts(), (MIN_JUNK, MIN_GOOD), number)
+            self.assertTrue(await learned.knowledge() == before, number)
+
+    async def test_undo_leaves_what_was_learned_before_the_move(self):
+        await self.upload(junk(1), "junk")
+        await self.upload(good(1), "inbox")
+        self.assertEqual(await self.counts(), (1, 1))
+        await self.move_and_undo(await self.box.get("junk", 1), "trash", is_learned_between=True)
+        await self.move_and_undo(await self.box.get("inbox", 1), "junk", is_learned_between=False)
+        self.assertEqual(await self.counts(), (1, 1))
 
     async def test_copies_count_once_and_an_upload_corrects(self):
         await self.receive(junk(1))

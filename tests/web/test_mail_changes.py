@@ -48,6 +48,13 @@ class MailChangeTests(MailCase):
         self.assertEqual((await self.complete(**undo))[0], "Action undone.")
         self.assertEqual(await self.rows(), 2)
 
+    async def test_undo_without_scripts_lets_the_spam_filter_forget(self) -> None:
+        await self.deliver_only(b"\r\n")
+        await self.bob.post("/mail/inbox/move", {"uid": "1", "to": "junk"})
+        await self.bob.post("/mail/junk/move", {"uid": "1", "to": "inbox", "undo": "1"})
+        [request] = await self.cloud.mail.mailbox("bob").training.oldest(10)
+        self.assertTrue(request.is_undo)
+
     async def test_all_messages_of_a_folder(self) -> None:
         """Mail that arrives after the page was shown stays where it is."""
         for _ in range(51):

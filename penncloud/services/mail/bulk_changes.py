@@ -25,7 +25,7 @@ from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.exchange import Exchange, MailFolder
 from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
+from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN, UNDO
 from penncloud.services.mail.search.query import Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.threads import thread_uids, threads_of
@@ -243,7 +243,7 @@ class BulkChanges:
     async def _apply(
         self, change: BulkChange, folder_id: str, uids: Sequence[int], target: str
     ) -> None:
-        operation = "" if change.is_undo else change.id
+        operation = UNDO if change.is_undo else change.id
         if change.action == "move" and self._other is None:
             await self._mailbox.move(folder_id, uids, target, operation=operation)
         elif self._other is not None:

@@ -72,6 +72,11 @@ def is_within(domain: str, parent: str) -> bool:
     return domain == parent or domain.endswith(f".{parent}")
 
 
+def is_related(domain: str, other: str) -> bool:
+    """Return whether one of two domains is within the other. This replaces alignment without a record."""
+    return is_within(other, domain) or is_within(domain, other)
+
+
 async def organizational_domain(dns: DnsClient, domain: str) -> str:
     """Raises LookupFailed."""
     return _organization(domain, await _walk(dns, domain))

@@ -93,7 +93,7 @@ _MAILBOX: Final = RowKind(
         "released/ID/REFERENCE": "empty; an entry is deleted, but its body not yet released",
         "given-up/ID": "empty; a tombstone: this message can no longer be added",
         "bulk/ID": "an unfinished change of many messages, as JSON",
-        "training/DAY/ID": "`spam` or `ham`: the spam filter has to learn this message",
+        "training/DAY/ID": "`spam` or `ham`: the spam filter has to learn this. With `-undo` it forgets",
         "settings": "filters, forwarding, vacation reply, name and signature, `MailSettings` as JSON",
         "answered/DAY/ADDRESS": "empty; the vacation reply was sent to this address",
         "recipients": "JSON `[day, count]`: recipients of the owner's mail on the last day",

@@ -13,15 +13,13 @@ from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.additions import Additions, NewEntry
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folder_list import FolderList
-from penncloud.services.mail.folders import (
-    JUNK,
-    TRASH,
-)
+from penncloud.services.mail.folders import JUNK, TRASH
 from penncloud.services.mail.image_senders import ImageSenders
 from penncloud.services.mail.mailbox_cells import (
     CHANGE,
     DELETED_FOLDER,
     SEEN,
+    UNDO,
     Change,
     Entry,
     ReferenceKind,
@@ -222,7 +220,8 @@ class Mailbox(MailboxReader):
         now = self.row.now()
         moved_by = (operation, folder_id) if operation else None
         moved: dict[int, Entry] = {}
-        teaches = JUNK in (folder_id, target) and target not in (folder_id, TRASH)
+        is_undo = operation == UNDO
+        teaches = _teaches(target, folder_id) if is_undo else _teaches(folder_id, target)
         for cell in cells:
             flags, entry = decode_message(cell)
             if is_copy:
@@ -232,7 +231,9 @@ class Mailbox(MailboxReader):
             moved_entry = msgspec.structs.replace(entry, added=now, moved=moved_by)
             operations += add_message(target, moved_entry, flags)
             if teaches:
-                operations.append(self.training.put(entry.id, is_spam=target == JUNK))
+                operations.append(
+                    self.training.put(entry.id, is_spam=target == JUNK, is_undo=is_undo)
+                )
             moved[uid_of(cell)] = entry
         if not cells:
             return {}
@@ -299,6 +300,11 @@ class Mailbox(MailboxReader):
     ) -> AppendCell:
         sizes = list(map(message_size, entries.values()))
         return _log(Change(folder_id, self.row.now(), [], list(entries), operation, sizes))
+
+
+def _teaches(source: str, target: str) -> bool:
+    """Return whether a move between two folders tells the spam filter what a message is."""
+    return JUNK in (source, target) and target not in (source, TRASH)
 
 
 def _log(change: Change) -> AppendCell:

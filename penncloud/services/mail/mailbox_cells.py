@@ -36,6 +36,8 @@ FLAGGED: Final = "\\Flagged"  # a star
 MAX_UID: Final = 2**32 - 1
 # The latest date by which messages can be sorted, in milliseconds.
 MAX_MS: Final = 2**48 - 1
+# The operation of a `Change` that reverses an earlier one.
+UNDO: Final = "undo"
 
 MAILBOX_ROWS: Final = b"mail/"
 
@@ -76,7 +78,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     reference: ReferenceKind = "inbox"
     sent: float | None = None  # see `Summary`
     added: float | None = None  # when it was added to its folder; None: at `date`
-    moved: tuple[str, str] | None = None  # the `BulkChange` that moved it, and its previous folder
+    moved: tuple[str, str] | None = None  # the operation that moved it, and its previous folder
     fields: str = ""  # see `Summary`
     junk_reason: str = ""  # why it was delivered to Junk, as the value of a header field
 
@@ -91,8 +93,8 @@ class ThreadedMessage(msgspec.Struct, frozen=True):
 class Change(msgspec.Struct, frozen=True):
     """UIDs of messages in a folder whose flags have changed, and of messages that were deleted or moved.
 
-    `operation` is the id of a `BulkChange`, which can be undone. `sizes` has the `message_size` of each
-    deleted message; servers of 0.3 leave it out.
+    `operation` is the id of a `BulkChange`, which can be undone, or `UNDO`. `sizes` has the `message_size` of
+    each deleted message; servers of 0.3 leave it out.
     """
 
     folder: str

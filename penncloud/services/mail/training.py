@@ -38,7 +38,7 @@ TRAINING_JOB: Final = JobKind(
 )
 
 TRAINING: Final = b"training/"
-_SPAM, _HAM = b"spam", b"ham"
+_SPAM, _HAM, _UNDO = b"spam", b"ham", b"-undo"
 # One mutation may have 256 sub-operations.
 _ADDED_AT_ONCE: Final = 200
 # Thunderbird uses the keywords without $, and sets NonJunk.
@@ -69,8 +69,11 @@ def stated_as_junk(added: Collection[str], flags: Collection[str], folder_id: st
 
 @frozen
 class TrainingRequest:
+    """`is_undo`: the user has only taken back the opposite statement."""
+
     message_id: str
     is_spam: bool
+    is_undo: bool
     cell: Cell
 
 
@@ -80,10 +83,10 @@ class TrainingRequests:
 
     _row: MailboxRow
 
-    def put(self, message_id: str, *, is_spam: bool) -> PutCell:
+    def put(self, message_id: str, *, is_spam: bool, is_undo: bool = False) -> PutCell:
         """Return the operation that adds a request. It replaces one of the same day."""
         column = _column(day_of(self._row.now()), message_id)
-        return PutCell(column, _SPAM if is_spam else _HAM)
+        return PutCell(column, (_SPAM if is_spam else _HAM) + (_UNDO if is_undo else b""))
 
     async def add(self, message_ids: Collection[str], *, is_spam: bool) -> None:
         puts = [self.put(each, is_spam=is_spam) for each in message_ids]
@@ -99,10 +102,7 @@ class TrainingRequests:
         page = await self._row.table.scan(
             self._row.key, TRAINING, prefix_stop(TRAINING), limit=limit
         )
-        return [
-            TrainingRequest(cell.col.decode().rpartition("/")[2], cell.value == _SPAM, cell)
-            for cell in page.cells
-        ]
+        return list(map(_request, page.cells))
 
     async def finish(self, request: TrainingRequest) -> None:
         """Delete a request, unless a newer one has replaced it."""
@@ -115,6 +115,11 @@ class TrainingRequests:
     async def delete_expired(self) -> None:
         first = _column(day_of(self._row.now()) - KEEP_DAYS, "")
         await delete_all(self._row.table, self._row.key, TRAINING, first)
+
+
+def _request(cell: Cell) -> TrainingRequest:
+    message_id, value = cell.col.decode().rpartition("/")[2], cell.value
+    return TrainingRequest(message_id, value.startswith(_SPAM), value.endswith(_UNDO), cell)
 
 
 def _column(day: int, message_id: str) -> bytes:

@@ -21,7 +21,7 @@ from penncloud.services.mail.bulk_changes import (
 )
 from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import TRASH, NoSuchFolder
-from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
+from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID, UNDO
 from penncloud.services.mail.threads import with_threads
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
@@ -47,15 +47,15 @@ class ChangePages(MailPages):
             raise WebError(400, "Messages cannot be moved to this folder.")
         other, target_id = await self._target(request, target)
         source = MailFolder(self._mailbox(request), folder_id)
-        chosen = selected(request)
+        chosen, is_undo = selected(request), bool(form.text("undo", ""))
         uids = await self._with_threads(request, folder_id, chosen)
         try:
             moved = await self._cloud.mail.shared.exchange.move(
-                source, uids, MailFolder(other.access.mailbox, target_id)
+                source, uids, MailFolder(other.access.mailbox, target_id), UNDO if is_undo else ""
             )
         except NoSuchFolder as error:
             raise WebError(404, "There is no such folder.") from error
-        if form.text("undo", ""):
+        if is_undo:
             return see_other(request, other.folder_path(target_id))
         new_uids = "-".join(str(new) for old, new in moved.items() if old in chosen)
         done = f"?to={target}&moved={new_uids}" if moved else ""

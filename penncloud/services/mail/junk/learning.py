@@ -5,13 +5,15 @@ Examples are the messages that were marked, see `training`, and those found in t
 - Junk: what somebody has put into the folder Junk. What a filter has put there teaches nothing.
 - Good: what was imported, uploaded, filed or answered, and what was read and is still there after a day.
 
-A message is one example however often it is found, and the latest statement about it counts. That it is
-merely kept changes no earlier one. So a run can be interrupted and repeated.
+A message is one example however often it is found, and the latest statement about it counts. Keeping a
+message does not change an earlier statement. So a run can be interrupted and repeated. "Undo" deletes the
+example of the move that it reverses, and states nothing itself.
 """
 
 from __future__ import annotations
 
 import heapq
+import re
 from contextlib import suppress
 from typing import Final
 
@@ -19,11 +21,13 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.long_work import Pace
+from penncloud.services.base.addresses import comparable
 from penncloud.services.common import Common
 from penncloud.services.identity.names import is_reserved
 from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.dmarc import is_related
 from penncloud.services.mail.folders import DRAFTS, JUNK, SENT, SEPARATOR, TRASH
-from penncloud.services.mail.headers import parse_headers
+from penncloud.services.mail.headers import Headers, parse_headers
 from penncloud.services.mail.junk.judging import EXPERIENCED, MIN_ADVISERS
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK, Training, slots_of
 from penncloud.services.mail.junk.storage import (
@@ -37,7 +41,7 @@ from penncloud.services.mail.junk.storage import (
 )
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_cells import FLAGGED, SEEN, Entry
+from penncloud.services.mail.mailbox_cells import FLAGGED, SEEN, UNDO, Entry
 from penncloud.services.mail.mailbox_reader import FolderStatus
 from penncloud.services.mail.summary import HEAD_BYTES
 from penncloud.services.mail.training import TRAINING_JOB, TrainingRequest, marked_as_junk
@@ -51,6 +55,8 @@ KEPT_S: Final = 86_400.0
 _KEPT_FLAGS: Final = frozenset({SEEN, FLAGGED, "\\Answered"})
 _DELETED: Final = "\\Deleted"
 _MAX_RECIPIENTS: Final = 50
+# The domain for which SPF or DKIM has passed, in the field Authentication-Results.
+_PASSED: Final = re.compile(r"=pass [\w.]+=([\w.-]+)")
 # Good mail alone causes a training when it has grown by this part, or once a day.
 _GROWTH: Final = 0.05
 
@@ -170,7 +176,7 @@ class Course:
                 await self._read_sent(entry)
                 sent = known.uid
                 continue
-            if _DELETED not in known.flags and (is_upload or entry.added is not None):
+            if _DELETED not in known.flags and _is_filed(entry):
                 if is_junk:
                     await self._learn(entry.id, entry.date, is_junk=True, stated=added)
                 elif entry.junk_reason:
@@ -192,7 +198,7 @@ class Course:
     async def _read_aged(self, folder_id: str, until: float) -> None:
         last = self._progress.aged
         async for known, entry in self._mailbox.messages_after(folder_id, last[folder_id]):
-            if entry.return_path is not None and entry.added is None:  # else see `_read_new`
+            if not _is_filed(entry):  # else see `_read_new`
                 if entry.date > until or not self._remaining:
                     return
                 is_kept = known.flags & _KEPT_FLAGS and _DELETED not in known.flags
@@ -211,7 +217,24 @@ class Course:
 
     async def learn(self, request: TrainingRequest) -> None:
         now = self._environment.now()
-        await self._learn(request.message_id, now, is_junk=request.is_spam, stated=now)
+        if request.is_undo:
+            await self._forget(request.message_id, was_junk=not request.is_spam)
+        else:
+            await self._learn(request.message_id, now, is_junk=request.is_spam, stated=now)
+
+    async def _forget(self, message_id: str, *, was_junk: bool) -> None:
+        """Take back a statement about a message, if it has been learned."""
+        if not (head := await self._head(message_id)):
+            return
+        digest = digest_of(head)
+        old = await self._learned.lesson(digest)
+        if old is None or old.is_junk != was_junk or not old.stated:
+            return
+        if old.changed_sender:
+            await self._set_known(parse_headers(head)[0], is_known=was_junk)
+        self._progress.untrained += 1
+        self._progress.is_urgent = True
+        await self._learned.set_lesson(digest, None, self._progress)
 
     async def _learn(
         self,
@@ -241,17 +264,23 @@ class Course:
             return
         slots = await self._environment.run_in_thread(lambda: slots_of(tokens_of(head)))
         headers, _ = parse_headers(head)
-        senders = [address_digest(each.address) for each in headers.addresses("from", 1)]
-        if is_junk:
-            await self._learned.change_correspondents((), senders)
-        elif was_flagged or headers.raw(
-            "x-junk-reason"
-        ):  # A message that is uploaded again has it.
-            await self._learned.change_correspondents(senders, ())
+        changed_sender = old is not None and old.is_junk == is_junk and old.changed_sender
+        # A flagged message that is uploaded again has the field.
+        was_flagged = was_flagged or bool(headers.raw("x-junk-reason"))
+        if (is_junk and not _may_be_forged(headers)) or (was_flagged and not is_junk):
+            changed_sender |= await self._set_known(headers, is_known=not is_junk)
         progress.untrained += 1
         progress.is_urgent |= stated is not None
-        lesson = Lesson.of(slots, date, stated or 0.0, is_junk=is_junk)
+        lesson = Lesson.of(
+            slots, date, stated or 0.0, is_junk=is_junk, changed_sender=changed_sender
+        )
         await self._learned.set_lesson(digest, lesson, progress)
+
+    async def _set_known(self, headers: Headers, *, is_known: bool) -> bool:
+        """Make the sender of a message known or unknown. Return whether that is a change."""
+        senders = [address_digest(each.address) for each in headers.addresses("from", 1)]
+        added, removed = (senders, []) if is_known else ([], senders)
+        return await self._learned.change_correspondents(added, removed)
 
     async def _head(self, message_id: str) -> bytes:
         with suppress(NoSuchMessage):  # The owner has deleted it.
@@ -315,6 +344,22 @@ class Course:
 async def _is_gone(mailbox: Mailbox) -> bool:
     is_leaving = await is_reserved(mailbox.row.table, mailbox.name)
     return is_leaving or not await mailbox.row.open_existing()
+
+
+def _is_filed(entry: Entry) -> bool:
+    """Return whether somebody has chosen the folder of a message, by an upload or a move."""
+    is_undone = entry.moved is not None and entry.moved[0] == UNDO
+    return not is_undone and (entry.return_path is None or entry.added is not None)
+
+
+def _may_be_forged(headers: Headers) -> bool:
+    """Return whether the sender was checked, and neither SPF nor DKIM has confirmed the domain in From."""
+    results = headers.text("authentication-results")  # Ours is the first.
+    if not results or "dmarc=pass" in results:
+        return False
+    domains = [comparable(x.address).rpartition("@")[2] for x in headers.addresses("from", 1)]
+    passed = [] if "dmarc=fail" in results else _PASSED.findall(results)
+    return not any(is_related(domain, other) for domain in domains for other in passed)
 
 
 def _name(status: FolderStatus) -> str:

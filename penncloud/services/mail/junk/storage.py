@@ -45,17 +45,22 @@ _ADDRESS_BYTES: Final = 8
 class Lesson(msgspec.Struct, frozen=True, array_like=True):
     """An example as it is stored. The oldest by `time`, in Unix seconds, are forgotten first.
 
-    `stated` is when the owner has said what it is, or 0.
+    `stated` is when the owner has said what it is, or 0. `changed_sender`: it has made its sender known, or
+    as junk unknown.
     """
 
     is_junk: bool
     time: float
     stated: float
     groups: list[bytes]
+    changed_sender: bool = False
 
     @staticmethod
-    def of(slots: Slots, time: float, stated: float, *, is_junk: bool) -> Lesson:
-        return Lesson(is_junk, time, stated, [_little_endian(each[:]).tobytes() for each in slots])
+    def of(
+        slots: Slots, time: float, stated: float, *, is_junk: bool, changed_sender: bool
+    ) -> Lesson:
+        groups = [_little_endian(each[:]).tobytes() for each in slots]
+        return Lesson(is_junk, time, stated, groups, changed_sender)
 
     @property
     def example(self) -> Example:
@@ -139,14 +144,18 @@ class Learned:
         stored = _StoredModel(model.junk, model.good, model.unit, weights, odds)
         await self._table.put(self._row, _MODEL, msgspec.msgpack.encode(stored))
 
-    async def change_correspondents(self, added: Sequence[bytes], removed: Sequence[bytes]) -> None:
-        """Add and remove digests of addresses. The last one of `added` is the latest."""
+    async def change_correspondents(self, added: Sequence[bytes], removed: Sequence[bytes]) -> bool:
+        """Add and remove digests of addresses. The last one of `added` is the latest.
+
+        Return whether an address has become known or unknown.
+        """
         cell = await self._table.get(self._row, _CORRESPONDENTS)
         old = cell.value if cell else b""
-        known = (old[at : at + _ADDRESS_BYTES] for at in range(0, len(old), _ADDRESS_BYTES))
+        known = [old[at : at + _ADDRESS_BYTES] for at in range(0, len(old), _ADDRESS_BYTES)]
         kept = [each for each in dict.fromkeys((*reversed(added), *known)) if each not in removed]
         if (new := b"".join(kept[:MAX_CORRESPONDENTS])) != old:
             await self._table.put(self._row, _CORRESPONDENTS, new)
+        return len(kept) != len(known)
 
     async def progress(self) -> Progress | None:
         cell = await self._table.get(self._row, _PROGRESS)
@@ -159,9 +168,10 @@ class Learned:
         cell = await self._table.get(self._row, _EXAMPLE + digest.encode())
         return None if cell is None else msgspec.msgpack.decode(cell.value, type=Lesson)
 
-    async def set_lesson(self, digest: str, lesson: Lesson, progress: Progress) -> None:
-        """Store an example together with the progress, which tells that the model lacks it."""
-        example = PutCell(_EXAMPLE + digest.encode(), msgspec.msgpack.encode(lesson))
+    async def set_lesson(self, digest: str, lesson: Lesson | None, progress: Progress) -> None:
+        """Store or delete an example together with the progress, which tells that the model is outdated."""
+        column = _EXAMPLE + digest.encode()
+        example = PutCell(column, msgspec.msgpack.encode(lesson)) if lesson else DeleteCell(column)
         await self._table.mutate(
             self._row, [example, PutCell(_PROGRESS, msgspec.json.encode(progress))]
         )
