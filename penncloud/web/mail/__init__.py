@@ -32,7 +32,6 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._file_picker import FilePicker
 from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
-from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._places import Places, folder_path, place_of
 from penncloud.web.mail._recipients import RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
@@ -55,10 +54,9 @@ def mount(app: Application, context: WebContext) -> None:
         each.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
-    messages = Messages(context.cloud)
     message = "/<folder_id>/<int:uid>"
 
-    mailbox = MailboxPages(context, messages)
+    mailbox = MailboxPages(context)
     get("")(mailbox.folder)
     get("/search")(SearchPages(context).search)
     get("/new", is_personal=True)(mailbox.new_messages)
@@ -69,7 +67,7 @@ def mount(app: Application, context: WebContext) -> None:
     post(f"{message}/images")(mailbox.images)
     get(f"{message}/raw")(mailbox.raw)
 
-    attachments = AttachmentPages(context, messages)
+    attachments = AttachmentPages(context)
     get(f"{message}/attachments/<int:number>")(attachments.attachment)
     get(f"{message}/attachments")(attachments.archive)
     post(f"{message}/save", errors={FilesError: 409}, is_for_readers=True)(attachments.save)
@@ -82,9 +80,9 @@ def mount(app: Application, context: WebContext) -> None:
     post("/trash/delete")(changes.delete)
 
     _mount_settings(places, context)
-    _invitations.InvitationPages(context, messages).mount(places)
+    _invitations.InvitationPages(context).mount(places)
 
-    compose = ComposePages(context, messages)
+    compose = ComposePages(context)
     get_form = partial(get, is_for_readers=False)
     get_form("/compose")(compose.compose)
     get_form("/compose/image")(compose.image)

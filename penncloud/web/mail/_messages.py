@@ -9,6 +9,7 @@ from html import escape
 from io import BytesIO
 from itertools import islice
 from typing import Literal
+from weakref import WeakKeyDictionary
 from zipfile import ZipFile, ZipInfo
 
 from attrs import define, frozen
@@ -47,6 +48,9 @@ _INTRODUCTION = re.compile(r"(?=.*[0-9@]).{1,500}:\s*+")
 # Addresses of one header field.
 _MAX_ADDRESSES = 100
 _PLAIN_STYLE = "white-space:pre-wrap;unicode-bidi:plaintext"
+
+# All pages and endpoints of a frontend share the limit of parsers.
+_slots: WeakKeyDictionary[Cloud, DeferredSemaphore] = WeakKeyDictionary()
 
 
 @frozen
@@ -124,7 +128,7 @@ class Messages:
     def __init__(self, cloud: Cloud) -> None:
         self._environment = cloud.environment
         self._mail = cloud.mail
-        self._slots = DeferredSemaphore(_CONCURRENT_PARSERS)
+        self._slots = _slots.setdefault(cloud, DeferredSemaphore(_CONCURRENT_PARSERS))
 
     async def find(self, owner: str, folder_id: str, uid: int) -> MailboxMessage:
         """Return a message's entry in the mailbox. Raises MessageNotFound."""
@@ -173,11 +177,11 @@ class Messages:
 
 
 class MessagePages(MailPages):
-    """Base class of the pages that parse messages. They share one `Messages` for its limit."""
+    """Base class of the pages that parse messages."""
 
-    def __init__(self, context: WebContext, messages: Messages) -> None:
+    def __init__(self, context: WebContext) -> None:
         super().__init__(context)
-        self._messages = messages
+        self._messages = Messages(context.cloud)
 
 
 def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:

@@ -21,7 +21,7 @@ from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._layout import MailPages
 
-_POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
+_POSITION = re.compile(r"(-?\d{1,12})-([0-9a-f]{1,40})")
 
 
 class SearchPages(MailPages):

@@ -4,7 +4,11 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from attrs import evolve
+from twisted.internet import reactor
+from twisted.internet.defer import DeferredLock
 
+from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.mailbox_reader import MailboxReader
 from tests.web.api.case import ApiCase, basic
 
 INFO = "/mail/mailboxes/info"
@@ -52,6 +56,44 @@ class MailboxTests(ApiCase):
             second = await self.grace.call("GET", f"{path}&cursor={first['next_cursor']}")
             subjects = [each["subject"] for each in first["messages"] + second["messages"]]
             self.assertEqual(subjects, ["Closing hours", "Opening hours"])
+
+    async def test_search_continues_after_a_message_from_before_1970(self):
+        async def content():
+            yield b"Subject: Early hours\r\n\r\n"
+
+        box = self.cloud.mail.mailbox("info")
+        for date in (-3600, -7200):
+            async with box.storing(content()) as entry:
+                await box.additions.add("inbox", evolve(entry, date=date))
+        path = f"{INFO}/search?q=early&limit=1"
+        cursor = (await self.grace.call("GET", path))["next_cursor"]
+        [found] = (await self.grace.call("GET", f"{path}&cursor={cursor}"))["messages"]
+        self.assertEqual(found["uid"], 3)
+
+    async def test_only_three_messages_are_read_into_memory_at_a_time(self):
+        get, read_all = MailboxReader.get, self.cloud.mail.bodies.read_all
+        gate, found, reading, at_once = DeferredLock(), [], [], []
+
+        def open_gate():
+            at_once.append(len(reading))
+            gate.release()
+
+        async def counted_get(*arguments):
+            found.append(await get(*arguments))
+            if len(found) == 4:
+                reactor.callLater(0, open_gate)
+            return found[-1]
+
+        async def held_read(*arguments):
+            reading.append(arguments)
+            async with gate:
+                return await read_all(*arguments)
+
+        await gate.acquire()
+        self.patch(MailboxReader, "get", counted_get)
+        self.patch(self.cloud.mail.bodies, "read_all", held_read)
+        await gather(self.grace.call("GET", f"{INBOX}/1") for _ in range(4))
+        self.assertEqual(at_once, [3])
 
     async def test_days_in_a_search_are_those_of_the_users_zone(self):
         date = datetime.fromisoformat((await self.ada.call("GET", f"{INBOX}/1"))["date"])
