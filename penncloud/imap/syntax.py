@@ -42,6 +42,9 @@ _DATE: Final = re.compile(r"( ?\d{1,2})-([A-Za-z]{3})-(\d{4})")
 _DATE_TIME: Final = re.compile(
     r"( ?\d{1,2}-[A-Za-z]{3}-\d{4}) (\d\d):(\d\d):(\d\d) ([+-])(\d\d)(\d\d)"
 )
+# In UTC or in the zone of a reader, the first and the last day of the calendar may be in no valid year.
+_EARLIEST_S: Final = datetime(1, 1, 2, tzinfo=UTC).timestamp()
+_LATEST_S: Final = datetime(9999, 12, 31, tzinfo=UTC).timestamp()
 _MONTHS: Final = (
     "Jan",
     "Feb",
@@ -262,7 +265,7 @@ class Arguments:
             found = _date(day).replace(
                 hour=hours, minute=minutes, second=min(seconds, 59), tzinfo=zone
             )
-            return found.timestamp()
+            return min(max(found.timestamp(), _EARLIEST_S), _LATEST_S)
         except (ValueError, OverflowError) as error:
             raise BadCommand(f"invalid date and time {text[:50]!r}") from error
 

@@ -38,6 +38,15 @@ class Utf8Tests(SessionTestCase):
         self.assertIn("x OK [APPENDUID", await client.line())
         self.assertEqual(await self.stored("Drafts"), MESSAGE)
 
+    async def test_dates_at_the_ends_of_the_calendar_can_be_fetched(self):
+        client = await self.world.client()
+        for date in ("01-Jan-0001 00:00:00 +0100", "31-Dec-9999 23:59:59 -0500"):
+            await client.command(f'APPEND Drafts "{date}" {{{SIZE}+}}\r\n{MESSAGE}')
+        await client.command("EXAMINE Drafts")
+        first, last, _ = await client.command("FETCH 1:* INTERNALDATE")
+        self.assertIn("02-Jan-0001 00:00:00 +0000", first)
+        self.assertIn("31-Dec-9999 00:00:00 +0000", last)
+
     async def test_session_continues_after_a_refused_append(self):
         client = await self.world.client()
         for command, expected in (
