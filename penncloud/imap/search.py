@@ -451,7 +451,7 @@ class Searcher:
     _reader: MessageReader
     _index: MailIndex
     _selected: SelectedFolder
-    _is_client_gone: Callable[[], bool] = lambda: False
+    _is_client_gone: Callable[[], bool]
 
     async def find(self, search: Search) -> Found:
         """Raises ConnectionLost."""

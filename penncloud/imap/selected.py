@@ -81,7 +81,7 @@ class SelectedFolder:
     last_uid: int
     # Changes up to this version of the mailbox have been reported.
     _reported_version: int
-    _listings: Listings = field(factory=Listings)
+    _listings: Listings
     # In the order of the message numbers.
     uids: array[int] = field(factory=lambda: array("I"), init=False)
     flags_in_use: set[str] = field(factory=lambda: set(SYSTEM_FLAGS), init=False)

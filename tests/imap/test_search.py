@@ -238,7 +238,7 @@ class ContentTests(SearchCase):
         selected = await SelectedFolder.load(Listings(), self.box, status, is_read_only=True)
         reader = MessageReader(world.environment, world.bodies)
         parsed = parse_search(Arguments(keys.encode() if isinstance(keys, str) else keys), selected)
-        searcher = Searcher(world.environment, reader, self.index, selected)
+        searcher = Searcher(world.environment, reader, self.index, selected, lambda: False)
         return list((await searcher.find(parsed)).uids)
 
     async def check(self, cases: dict[str, list[int]]) -> None:

@@ -5,7 +5,7 @@ The text of a message
 - `contents`, `layout`, `part_types`, `summary`: finding its text and files; the summary for lists
 - `broken_multiparts`, `converted_parts`, `flowed`, `invitation`, `smime`, `tnef`: special forms
 - `html`, `plain_text`, `directions`, `compose`: showing and writing it
-- `bodies`, `tombstones`, `garbage_collector`, `references`: storing it once for all mailboxes
+- `bodies`, `tombstones`, `garbage_collector`: storing it once for all mailboxes
 
 One mailbox
 - `mailbox`, `mailbox_*`: reading and changing it, and its row
@@ -18,7 +18,10 @@ One mailbox
 Delivery
 - `aliases`, `destinations`, `local_delivery`: from an address to mailboxes
 - `forwarding`, `srs`: passing mail on to other addresses
-- `spf`, `dkim`, `dkim_keys`, `dmarc`, `dns_records`, `training`: checks of senders, signatures, spam
+- `spf`, `dkim`, `dkim_keys`, `dmarc`, `forged_senders`: checks of senders, and signatures
+- `dns_records`, `sts_policies`: what the domain publishes
+- `junk`, `training`: the spam filter
+- `notifications`, `calendar_mail`: passing new mail to notifications and calendars
 
 Sending
 - `typed_addresses`, `recipients`: reading and suggesting recipients
@@ -27,6 +30,7 @@ Sending
 
 The whole
 - `imports`, `export`, `transfer`: mail from other systems, for an export, and for an heir
+- `references`, `restoring`: the bodies that a backup needs; bringing messages back from one
 - `administration`: changes of aliases and the queue by administrators
-- `feature`: the declaration of rows and jobs, and the object that leads to everything above
+- `feature`: the declaration of rows and jobs, and `MailFeature`, which builds the services
 """

@@ -53,7 +53,7 @@ LEASE_S = 8.0
 RENEW_S = 2.5
 # External domains of one submission. Each takes two sub-operations of the mutation that replaces it.
 MAX_DOMAINS = 100
-# That leaves room to list so many of them for `queue_list`. Others are listed when they are claimed.
+# That mutation has room to list this many of them for `queue_list`. Others are listed when they are claimed.
 _LISTED_AT_ONCE = 45
 ITEMS = b"item/"
 WAITING = b"waiting/"
@@ -101,19 +101,16 @@ class Item(msgspec.Struct, frozen=True):
     keeps_copy: bool = True  # in the author's folder Sent
     is_held: bool = False  # not sent until an administrator releases it
     is_deleted: bool = False  # returned to the author instead of being sent
-    has_left: bool = (
-        False  # with `is_deleted`: the local recipients were deleted before the delivery
-    )
+    # With `is_deleted`: the local recipients were deleted before the delivery.
+    has_left: bool = False
     delay_s: float = 0.0  # of a submission
     bcc: str = ""  # of a submission, as the author has written it
     lease: Lease | None = None
-    lists: tuple[
-        str, ...
-    ] = ()  # of a submission: the recipients with outside addresses behind them
+    # Of a submission: the recipients with outside addresses behind them.
+    lists: tuple[str, ...] = ()
     forward: Forward | None = None
-    group: str = (
-        ""  # whose mailbox gets the copy and the delivery reports, instead of that of `user`
-    )
+    # The group whose mailbox gets the copy and the delivery reports, instead of that of `user`.
+    group: str = ""
 
     @property
     def reference(self) -> str:

@@ -37,9 +37,8 @@ class MailSettings(msgspec.Struct, frozen=True):
     filters: list[Filter] = []
     vacation: Vacation | None = None
     writes_plain_text: bool = False  # new messages begin without formatting
-    sender_name: str = (
-        ""  # for From, of a group. Until the migration, also of a user without a full name
-    )
+    # For the field From of a group. Until the migration, also of a user without a full name.
+    sender_name: str = ""
     signature: str = ""  # plain text
     forwarding: AutoForward = AutoForward()
     # A reader gets push messages. It is here because delivery knows the settings without a read.

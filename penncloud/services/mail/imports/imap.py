@@ -27,8 +27,8 @@ from penncloud.services.mail.imports.source import (
 )
 
 _TIMEOUT_S: Final = 60.0
-# Messages whose UIDs or contents are fetched at once.
 _ITEMS: Final = ("FLAGS", "INTERNALDATE", "RFC822.SIZE", f"BODY.PEEK[]<0.{PIECE_BYTES}>")
+# Messages whose UIDs or contents are fetched at once.
 _UIDS_PER_FETCH: Final = 100
 _MESSAGES_PER_FETCH: Final = 10
 # Messages with problems that the next import tries again.
