@@ -13,6 +13,7 @@ from typing import Final
 
 from penncloud.cli._command import read_input
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import sync_directory
 from penncloud.platform.typed_text import decode_typed
 from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.repository import Repository
@@ -69,11 +70,7 @@ def create_key_file(path: str, key: RecoveryKey, target: str) -> str:
             file.write(f"{key.text}\n")
             file.flush()
             os.fsync(descriptor)
-        directory = os.open(Path(path).parent, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+        sync_directory(Path(path).parent)
     except OSError as error:
         raise ConfigurationError(f"cannot write {path}: {error.strerror}") from error
     # The output of a script often ends up in a log or a mail.

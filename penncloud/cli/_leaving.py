@@ -24,6 +24,7 @@ from penncloud.cli._command import (
 )
 from penncloud.cli._progress import Progress
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.plain_files import sync_directory
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.declarations import Inheritance
 from penncloud.services.cloud import Cloud
@@ -137,11 +138,7 @@ async def _write_file(
             # An earlier export may have the last copy of what is lost.
             path = path.with_suffix(".incomplete.zip")
         part.replace(path)
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    sync_directory(path.parent)
     return path
 
 

@@ -100,6 +100,15 @@ class PlainFiles:
             raise _disk_error(path, error) from error
 
 
+def sync_directory(path: Path) -> None:
+    """Make the names in a directory durable. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
 def replace_file(path: Path, content: bytes, mode: int) -> None:
     """Replace a file atomically and durably. Raises ConfigurationError."""
     temporary = path.with_name(path.name + ".new")
@@ -111,5 +120,6 @@ def replace_file(path: Path, content: bytes, mode: int) -> None:
             file.flush()
             os.fsync(descriptor)
         temporary.replace(path)
+        sync_directory(path.parent)
     except OSError as error:
         raise ConfigurationError(f"cannot write {path}: {error.strerror}") from error

@@ -2,11 +2,12 @@ from __future__ import annotations
 
 import errno
 import os
+from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import DiskError, DiskFull
-from penncloud.platform.plain_files import PlainFiles
+from penncloud.platform.plain_files import PlainFiles, replace_file
 
 
 class PlainFilesTests(SynchronousTestCase):
@@ -29,6 +30,16 @@ class PlainFilesTests(SynchronousTestCase):
         self.assertEqual(file.pread(299_999, 5), content[299_999:300_004])
         self.assertEqual(file.pread(len(content) - 3, 100), content[-3:])
         file.close()
+
+    def test_a_replaced_file_has_its_name_synced_after_its_content(self):
+        path, synced = Path(self.path, "settings").resolve(), []
+
+        def record(descriptor):
+            synced.append((os.readlink(f"/proc/self/fd/{descriptor}"), path.exists()))
+
+        self.patch(os, "fsync", record)
+        replace_file(path, b"new", 0o600)
+        self.assertEqual(synced, [(f"{path}.new", False), (str(path.parent), True)])
 
     def test_existing_and_missing_files(self) -> None:
         self.files.create("here").close()

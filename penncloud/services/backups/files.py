@@ -13,6 +13,7 @@ from typing import Final, Protocol
 
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.plain_files import sync_directory
 from penncloud.services.backup_plan.plan import WRITABLE_PLACES
 
 FOLDERS: Final = ("backups", "layers", "packs")
@@ -138,15 +139,15 @@ class Directory:
         if not path.parent.exists():
             for folder in (*FOLDERS, path.parent):
                 (self._root / folder).mkdir(mode=0o700, exist_ok=True)
-            _sync_directory(self._root)
-            _sync_directory(path.parent.parent)
+            sync_directory(self._root)
+            sync_directory(path.parent.parent)
         return _NewFile(path)
 
     def delete(self, name: str) -> None:
         path = self._root / name
         with contextlib.suppress(FileNotFoundError):
             path.unlink()
-            _sync_directory(path.parent)
+            sync_directory(path.parent)
         if name.count("/") > 1:
             with contextlib.suppress(OSError):  # It has other files.
                 path.parent.rmdir()
@@ -230,17 +231,9 @@ class _NewFile:
             self._file.flush()
             os.fsync(self._file.fileno())
         self._temporary.replace(self._path)
-        _sync_directory(self._path.parent)
+        sync_directory(self._path.parent)
 
     def abort(self) -> None:
         self._temporary.unlink(missing_ok=True)
         with contextlib.suppress(OSError):  # The disk is full.
             self._file.close()
-
-
-def _sync_directory(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
