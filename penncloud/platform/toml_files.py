@@ -15,7 +15,7 @@ from penncloud.platform.typed_text import decode_typed, first_lookalike, is_misr
 
 _PLACE: Final = re.compile(r"\(at line (\d+), column (\d+)\)$")
 # Keys whose values can contain any character: passwords, paths and names.
-_FREE_TEXT: Final = re.compile(r".*(password|_dir|_file|_cert|_key)|id|url")
+_FREE_TEXT: Final = re.compile(r".*(password|_dir|_file|_cert|_key)|id|url|oidc_name")
 # What a line looks like, and what to do. The messages do not repeat the line, which can contain a password.
 _MISTAKES: Final = {
     r"^\{\\rtf": "the file is in Rich Text Format; save it as plain text",

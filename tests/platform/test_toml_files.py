@@ -133,6 +133,10 @@ class OptionTests(SynchronousTestCase):
         error = self.assertRaises(ConfigurationError, parse_setting, "smtp.hostname=“a.test”")
         self.assertIn("curly quote", str(error))
 
+    def test_the_name_of_an_organisation_can_have_any_punctuation(self):
+        name = "King\u2019s College \u2013 Staff"
+        self.assertEqual(parse_setting(f"http.oidc_name={name}").value, name)
+
     def test_options_of_servers_take_units_and_lists_with_spaces(self):
         options = role_options("http")()
         options.update(
