@@ -61,8 +61,8 @@ from penncloud.store.client.directory import CoordinatorClient, NodeInfo
 CLIENT_ROLES: Final = frozenset(("admin", "http"))
 # Only the command line moves data before it removes a server.
 SCALING_ROLES: Final = frozenset(("admin",))
-# Servers of these roles can be added and removed while the others run.
-SCALABLE: Final = frozenset(("storage", "coordinator"))
+# Calls can add and remove servers of these roles. Coordinators are left to `coordinator_keeper`.
+SCALABLE: Final = frozenset(("storage",))
 # The coordinators send changes at once. The subscription is renewed only to notice a silent coordinator.
 _RENEW_S: Final = 30.0
 
@@ -302,7 +302,7 @@ class SupervisingAgent:
     async def _add(self, connection: RpcProtocol, call: AddServer) -> Servers:
         if call.role not in SCALABLE:
             raise CallFailed("WRONG_ROLE", f"cannot add {call.role} servers to a running cluster")
-        if self.topology.single and call.role == "storage":
+        if self.topology.single:
             raise CallFailed(
                 "NOT_POSSIBLE",
                 "this cloud runs in one process; to add servers, start it with `penncloud up --no-single`",
@@ -315,7 +315,7 @@ class SupervisingAgent:
         return Servers([await self._servers[server.id].describe()])
 
     async def add_server(self, role: str, node_id: str = "") -> Server:
-        """Configure and start another server of a role in SCALABLE. Raises ConfigurationError."""
+        """Configure and start another storage server or coordinator. Raises ConfigurationError."""
         async with self._adding:
             planned, _ = add_server(self.topology, role, is_port_free, node_id)
             await ensure_certificates(self._environment, self._layout, planned)

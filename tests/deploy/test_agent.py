@@ -183,10 +183,11 @@ class AgentTests(TestCase):
     async def test_single_process_adds_and_removes_a_coordinator(self) -> None:
         self.agent.topology = evolve(self.agent.topology, single=True)
         self.launchers["coordinator-2"] = FakeLauncher()
-        control = self.control(self.address)
-        await control.add("coordinator")
+        await self.agent.add_server("coordinator")
         self.assertEqual(len(read_cluster(self.layout).coordinators), 2)
-        await control.remove("coordinator-1")
+        with self.assertRaisesRegex(CallFailed, "WRONG_ROLE"):
+            await self.control(self.address).remove("coordinator-1")
+        await self.agent.remove_server("coordinator-1")
         self.assertEqual(self.state("coordinator-2"), "running")
         self.assertEqual(len(read_cluster(self.layout).coordinators), 1)
 
