@@ -15,7 +15,7 @@ from typing import Any
 from penncloud.cli._command import DONE, add_command
 from penncloud.deploy import systemd_units
 from penncloud.deploy.configuration import read_topology
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.deploy.systemd_units import (
     MACHINE,
     SERVICES,
@@ -30,6 +30,7 @@ from penncloud.deploy.systemd_units import (
 )
 from penncloud.platform.config import SECTIONS, read_file, section
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
 
 
 def add_to(commands: Any) -> None:

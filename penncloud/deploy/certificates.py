@@ -38,12 +38,8 @@ from penncloud.platform.tls.authority import (
 )
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.client.directory import CoordinatorClient
-from penncloud.store.coordinator.admission_messages import (
-    MAX_CERTIFICATES,
-    Certified,
-    Certify,
-    server_id,
-)
+from penncloud.store.coordinator.admission_messages import MAX_CERTIFICATES, Certified, Certify
+from penncloud.store.coordinator.machines import server_id
 from penncloud.store.table import Unavailable
 
 # How often a machine checks whether certificates need renewal. They have months left then.

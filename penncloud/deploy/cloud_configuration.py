@@ -27,10 +27,11 @@ from penncloud.deploy.configuration import (
     restore_configuration,
     write_configuration,
 )
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import ROLES, Topology
 from penncloud.platform.config import SECRET_KEYS, SECTIONS, read_file, section
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
 from penncloud.store.coordinator.records import Records, update_record
 
 RECORD: Final = "configuration"

@@ -10,9 +10,11 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from penncloud.deploy.layout import Layout, replace_file
-from penncloud.deploy.topology import Server, Topology, machine_number
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.topology import Server, Topology
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
+from penncloud.store.coordinator.machines import machine_number
 
 
 class ServerEntry(msgspec.Struct, frozen=True):

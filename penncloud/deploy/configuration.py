@@ -16,8 +16,8 @@ from urllib.parse import parse_qs, urlsplit
 import msgspec
 from attrs import evolve, frozen
 
-from penncloud.deploy.layout import Layout, replace_file
-from penncloud.deploy.topology import ROLES, Server, Topology, machine_number
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.topology import ROLES, Server, Topology
 from penncloud.platform.config import (
     SECRET_KEYS,
     SECTIONS,
@@ -42,9 +42,11 @@ from penncloud.platform.old_keys import (
     successors,
     without_old_keys,
 )
+from penncloud.platform.plain_files import replace_file
 from penncloud.platform.resources import worker_count
 from penncloud.platform.toml_files import read_toml, warn
 from penncloud.rpc.endpoints import address_text
+from penncloud.store.coordinator.machines import machine_number
 
 Document = dict[str, dict[str, Any]]
 

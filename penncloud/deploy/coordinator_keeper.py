@@ -18,11 +18,11 @@ from twisted.logger import Logger
 
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import id_numbers
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.plain_files import replace_file
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo
+from penncloud.store.coordinator.machines import id_numbers
 from penncloud.store.coordinator.messages import GetSeats, Seats
 from penncloud.store.table import Unavailable
 

@@ -20,7 +20,8 @@ from penncloud.platform.tls.authority import CertificateAuthority, Step
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.store.client.directory import NodeInfo, ServerDirectory
-from penncloud.store.coordinator.admission_messages import Done, RefreshAuthority, number_in
+from penncloud.store.coordinator.admission_messages import Done, RefreshAuthority
+from penncloud.store.coordinator.machines import machine_number
 
 _ADVICE: Final = (
     "Every machine has to take part: start it, or remove it from the cloud. Then run the command again"
@@ -47,18 +48,18 @@ async def rotate_everywhere(
 
 async def _spread(environment: Environment, directory: ServerDirectory) -> None:
     assert environment.credentials is not None
-    own = number_in(environment.credentials.name.id)
+    own = machine_number(environment.credentials.name.id)
     nodes = (await directory.view()).nodes
     coordinators = [node for node in nodes if node.role == "coordinator"]
     agents = [node for node in nodes if node.role == "agent"]
     for node in (*agents, *coordinators):
         if node.state == "dead":
             raise PennCloudError(f"{node.id} does not run. {_ADVICE}")
-    source = next((node.id for node in coordinators if number_in(node.id) == own), "")
+    source = next((node.id for node in coordinators if machine_number(node.id) == own), "")
     if not source:
         raise PennCloudError("this machine has no coordinator: run the command on one that has")
     for node in coordinators:
-        if number_in(node.id) != own:
+        if machine_number(node.id) != own:
             await _call(environment, node, RefreshAuthority(source), Done)
     for node in agents:
         await _call(environment, node, RenewCertificates(), Servers)

@@ -21,6 +21,7 @@ from attrs import evolve, frozen
 from penncloud.platform.addresses import internal_host, is_loopback
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.endpoints import address_text
+from penncloud.store.coordinator.machines import id_numbers, server_id
 
 # Servers are stopped in this order, so that each stops before the servers that it depends on.
 STOP_ORDER: Final = ("lb", "smtp", "imap", "http", "storage", "coordinator")
@@ -60,7 +61,6 @@ _PROXY_OFFSET: Final = 720
 _METRICS_OFFSET: Final = 1000
 _MAX_PORTS_TRIED: Final = 500
 _MAX_SERVERS: Final = 100
-_IDS_PER_MACHINE: Final = 100
 _HOST: Final = re.compile(r"[A-Za-z0-9._-]*|[0-9A-Fa-f:.\[\]]+")
 _REMOVAL_HINTS: Final = {
     "storage": "use `penncloud node remove`",
@@ -109,7 +109,7 @@ class Topology:
 
     @property
     def agent_id(self) -> str:
-        return f"agent-{id_numbers(self.number)[0]}"
+        return server_id("agent", self.number)
 
     @property
     def is_alone(self) -> bool:
@@ -127,8 +127,8 @@ class Topology:
         return self.advertise or self.host
 
     def as_machine(self, number: int) -> Topology:
-        """Return the topology with the ids of another machine. Neither is the first one."""
-        shift = (number - self.number) * _IDS_PER_MACHINE
+        """Return the topology with the ids of another machine."""
+        shift = id_numbers(number)[0] - id_numbers(self.number)[0]
         servers = tuple(
             evolve(server, id=f"{server.role}-{int(server.id.rpartition('-')[2]) + shift}")
             for server in self.servers
@@ -229,18 +229,6 @@ def plan_topology(options: Options, present: Topology | None, is_free: IsFree) -
         tls=tls,
         single=single,
     )
-
-
-def machine_number(node_id: str) -> int:
-    """Return the number of the machine that has the server or agent with this id."""
-    number = node_id.rpartition("-")[2]
-    return max(1, int(number) // _IDS_PER_MACHINE) if number.isdecimal() else 1
-
-
-def id_numbers(machine: int) -> range:
-    """Return the numbers in the ids of a machine's servers."""
-    first = 0 if machine == 1 else machine * _IDS_PER_MACHINE
-    return range(first + 1, (machine + 1) * _IDS_PER_MACHINE)
 
 
 def _assigned_ports(topology: Topology) -> frozenset[int]:

@@ -37,8 +37,6 @@ from penncloud.store.coordinator.admission_messages import (
     RevokeInvitation,
     SetInvitePassword,
     Withdraw,
-    number_in,
-    server_id,
 )
 from penncloud.store.coordinator.invitations import (
     RECORD,
@@ -47,6 +45,7 @@ from penncloud.store.coordinator.invitations import (
     change_invitations,
     read_invitations,
 )
+from penncloud.store.coordinator.machines import machine_number, server_id
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.records import Records, read_record
@@ -98,7 +97,7 @@ class Admissions:
         record = state.records.get(RECORD, Record())
         if record.version != self._barred[0]:
             self._barred = (record.version, frozenset(Invitations.decode(record.value).barred))
-        if not self._barred[1] or (number := number_in(caller.id)) not in self._barred[1]:
+        if not self._barred[1] or (number := machine_number(caller.id)) not in self._barred[1]:
             return
         # A server that was set up by hand on another host may have an id like those of the machine.
         known = state.nodes.get(caller.id)
@@ -195,7 +194,7 @@ class Admissions:
         # A request that cannot be signed must not use the token up.
         self._sign_for(0, call)
         # Servers that were set up by hand may have taken ids of later machines.
-        lowest = max(map(number_in, self._raft.state.nodes), default=1) + 1
+        lowest = max(map(machine_number, self._raft.state.nodes), default=1) + 1
         after = await self._change(lambda it: it.use(call.secret, call.attempt, now, lowest))
         machine = after.find(call.secret, call.attempt, now).machine
         configuration = await read_record(self._records, CONFIGURATION)
@@ -212,8 +211,8 @@ class Admissions:
         counts: Counter[str] = Counter()
         certificates = []
         for role, key in call.keys:
-            counts[role] += 1
             certificates.append(self._sign(server_id(role, machine, counts[role]), call.hosts, key))
+            counts[role] += 1
         return certificates
 
     async def _withdraw(self, connection: RpcProtocol, call: Withdraw) -> Done:
@@ -229,9 +228,9 @@ class Admissions:
         # This coordinator may not have heard of a removal yet.
         await self._raft.read_barrier()
         self._refuse_removed(caller)
-        own = number_in(caller.id)
+        own = machine_number(caller.id)
         for node_id in call.keys:
-            if not own or number_in(node_id) != own:
+            if not own or machine_number(node_id) != own:
                 raise CallFailed("FORBIDDEN", f"{node_id} is not on the machine of {caller}")
         signed = {one: self._sign(one, call.hosts, key) for one, key in call.keys.items()}
         return Certified(roots, signed)

@@ -15,7 +15,6 @@ from typing import Annotated, Final
 import msgspec
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.tls import ADMIN
 from penncloud.store.coordinator.messages import NodeInfo
 
 SECRET_BYTES: Final = 16
@@ -28,21 +27,8 @@ MAX_PORTS: Final = 64
 _PREFIX: Final = "pcjoin1"
 _PIN_BYTES: Final = 32
 _CHECKSUM_BYTES: Final = 4
-# The servers of machine K have the numbers K01, K02 and so on.
-_IDS_PER_MACHINE: Final = 100
 
 Hosts = Annotated[list[Annotated[str, msgspec.Meta(max_length=253)]], msgspec.Meta(max_length=8)]
-
-
-def server_id(role: str, machine: int, number: int = 1) -> str:
-    """Return the id of a server of a machine that has joined."""
-    return f"{role}-{machine * _IDS_PER_MACHINE + number}"
-
-
-def number_in(node_id: str) -> int:
-    """Return the number of the machine in an id that `up` or `join` has chosen; 0 for other ids."""
-    found = re.fullmatch(r"[a-z]+-([0-9]{1,9})", node_id)
-    return max(1, int(found[1]) // _IDS_PER_MACHINE) if found else int(node_id == ADMIN)
 
 
 class Token(msgspec.Struct, frozen=True):
