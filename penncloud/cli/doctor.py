@@ -23,8 +23,7 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.cli.mail import service_urls, smtp_section
-from penncloud.cli.oidc import http_section
+from penncloud.cli.mail import http_section, smtp_section
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import SECTIONS, Cluster, read_file, section
 from penncloud.platform.environment import Environment
@@ -69,7 +68,7 @@ def run(arguments: argparse.Namespace) -> int:
     configuration = read_file(arguments.config) if arguments.config else {}
     is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
     smtp = smtp_section(arguments) if is_mail_host else None
-    http = None if service_urls(arguments) is None else http_section(arguments)
+    http = http_section(arguments)
 
     async def examine(table: Table, environment: Environment) -> int:
         directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)

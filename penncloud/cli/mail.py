@@ -284,17 +284,18 @@ def smtp_section(arguments: argparse.Namespace) -> Smtp:
 
 def service_urls(arguments: argparse.Namespace) -> list[str] | None:
     """Return the addresses for mail programs, or None if this machine's configuration has no frontend."""
-    http = _http_section(arguments)
+    http = http_section(arguments)
     return None if http is None else [url for url in (http.imap_url, http.submission_url) if url]
 
 
 def web_url(arguments: argparse.Namespace) -> str:
     """Return the public address of the pages, or "" if this machine's configuration has no frontend."""
-    http = _http_section(arguments)
+    http = http_section(arguments)
     return http.lb_url if http else ""
 
 
-def _http_section(arguments: argparse.Namespace) -> Http | None:
+def http_section(arguments: argparse.Namespace) -> Http | None:
+    """Return this machine's [http] section, if it has one."""
     if arguments.coordinators:
         return None
     path = arguments.config or str(Layout.at(arguments.data).first_configuration("http"))

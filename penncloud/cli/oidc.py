@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from datetime import datetime
-from pathlib import Path
 from typing import Any
 
 from penncloud.cli._cloud import actor, change_cloud, with_cloud
@@ -17,8 +16,8 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.platform.config import Http, read_file, section
+from penncloud.cli.mail import http_section
+from penncloud.platform.config import Http
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.oidc_provider import plain_issuer
@@ -50,15 +49,6 @@ def add_to(commands: Any) -> None:
         add_cluster_options(parser)
 
 
-def http_section(arguments: argparse.Namespace) -> Http:
-    """Return this machine's [http] section, or the defaults."""
-    if arguments.coordinators:
-        return Http()
-    path = arguments.config or str(Layout.at(arguments.data).first_configuration("http"))
-    document = read_file(path) if Path(path).exists() else {}
-    return section(Http, document.get("http", {}), f"{path}: [http]")
-
-
 def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> int:
         links = await cloud.oidc_links.all()
@@ -74,7 +64,7 @@ def _list(arguments: argparse.Namespace) -> int:
 
 
 def _link(arguments: argparse.Namespace) -> int:
-    name, http = get_user_name(arguments, arguments.name), http_section(arguments)
+    name, http = get_user_name(arguments, arguments.name), http_section(arguments) or Http()
     issuer = plain_issuer(http.oidc_issuer)
     if not issuer:
         raise ConfigurationError("use --config with a file that has oidc_issuer in [http]")

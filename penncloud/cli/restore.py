@@ -22,6 +22,7 @@ from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import RpcError
+from penncloud.rpc.registration import DATA_ROLES
 from penncloud.services.backup_plan.state import is_in_future
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
 from penncloud.services.backups.create import get_cluster_id
@@ -39,7 +40,6 @@ from penncloud.services.cluster.configuration import read_report
 from penncloud.store.client.connect import connect_directory, connect_table, take_snapshot
 from penncloud.store.client.directory import ServerDirectory
 
-_WRITING_ROLES: Final = ("http", "smtp", "imap")
 _SETTINGS_WAIT_S: Final = 600.0
 
 
@@ -242,14 +242,12 @@ async def _running_writers(directory: ServerDirectory, control: AgentControl) ->
     found = {
         node.id
         for node in view.nodes
-        if node.role in _WRITING_ROLES and node.state in ("live", "suspected")
+        if node.role in DATA_ROLES and node.state in ("live", "suspected")
     }
     for agent in {node.agent for node in view.nodes if node.agent}:
         try:
             servers = await control.servers(agent)
         except RpcError:
             continue  # The host is down.
-        found |= {
-            each.id for each in servers if each.role in _WRITING_ROLES and each.state != "down"
-        }
+        found |= {each.id for each in servers if each.role in DATA_ROLES and each.state != "down"}
     return sorted(found)
