@@ -7,7 +7,7 @@ from typing import Final
 from penncloud.cli._progress import Progress, printable
 from penncloud.services.base.sources import Skipped
 
-# Lines about what is left out on purpose. A directory can have thousands of such files.
+# The most lines about skipped items. A directory can have thousands of such files.
 _MAX_NOTES: Final = 100
 
 

@@ -113,7 +113,7 @@ def _restore_and_start(
     before = shared.read_local(layout).values
     changes = shared.differences({}, setup.cloud.values) | ports
     shared.begin_trial(layout, changes, setup.cloud.paths)
-    # So they count as changes made on this machine, which the coordinators learn at the start.
+    # With the earlier values as the agreed ones, the next start gives the changes to the coordinators.
     shared.agree(layout, before)
     output = _penncloud(
         "up", "--detach", data, f"--host={host}", f"--advertise={advertise}", *settings

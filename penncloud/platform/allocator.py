@@ -1,4 +1,4 @@
-"""When the C library keeps and returns free memory. With other libraries than glibc, nothing is changed."""
+"""Controls when glibc keeps and returns free memory. With other C libraries, nothing is changed."""
 
 from __future__ import annotations
 

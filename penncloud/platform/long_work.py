@@ -40,7 +40,7 @@ CHUNK_ITEMS: Final = 500
 class Pace:
     """Divides one piece of work into slices. Time that the work spends waiting counts, too.
 
-    The first `free_steps` never give way, so that a small request does not after it has waited for the store.
+    The first `free_steps` never give way, so a small request is not delayed after a slow read.
     """
 
     def __init__(self, environment: Environment, free_steps: int = 0) -> None:
@@ -107,16 +107,16 @@ async def paced_sorted(
 def sorted_in_runs(
     items: Iterable[_T], key: Callable[[_T], Any], *, reverse: bool = False
 ) -> list[_T]:
-    """Return what `sorted` returns, for threads. That would keep the interpreter's lock to its end."""
+    """Sort in a thread. A single call of `sorted` would hold the interpreter's lock until it ends."""
     runs = [sorted(chunk, key=key, reverse=reverse) for chunk in chunks(items, 2 * CHUNK_ITEMS)]
     return runs[0] if len(runs) == 1 else list(heapq.merge(*runs, key=key, reverse=reverse))
 
 
 @contextmanager
 def no_garbage_collection() -> Iterator[None]:
-    """For a computation that holds many objects without cycles, which each full collection would visit.
+    """Disable garbage collection during a computation that holds many objects without cycles.
 
-    The first of several that ends enables collections again, so they are not put off without end.
+    If such blocks overlap, the first to end enables collection again, so it is never off for long.
     """
     gc.disable()
     try:

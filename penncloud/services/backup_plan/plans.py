@@ -179,7 +179,7 @@ class BackupPlans:
         return hmac.compare_digest(_required((await self.read())[0]).secret, key.secret)
 
     async def adopt(self, saved: StoredPlan | None) -> bool:
-        """Follow a restore, which has replaced the jobs. Return whether the backup's plan was taken over.
+        """After a restore, take the backup's plan if the cloud has none, and return whether it was taken.
 
         It is paused, because the cloud that has made the backup may still be writing to the target.
         """
@@ -241,7 +241,7 @@ class BackupPlans:
         return replace(plan, machine=machine)
 
     async def _change_and_run(self, change: Callable[[_Cells], _Cells]) -> _Cells:
-        # The first request is for a crash right after the change.
+        # Scheduled first, so that the job also runs after a crash right after the change.
         await self._common.jobs.schedule(BACKUP, "", BACKUP.delay_s)
         cells = await self._change(change)
         # The caller must learn of the change, because it may have to show a new key.

@@ -160,7 +160,7 @@ class History:
         slots = await self._add_counts(spans, now)
         _set_sizes(slots, nodes, samples, now)
         cells = {**slots, _LAST: last}
-        # If another reading was faster, the next one counts what that has not.
+        # After a conflict with another reading, the next one adds the missing counts.
         with contextlib.suppress(Conflict):
             await self._table.mutate(
                 _ROW, [IfVersion(_LAST, cell.version if cell else 0), *_puts(cells)]

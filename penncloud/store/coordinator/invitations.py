@@ -1,4 +1,4 @@
-"""The record of the coordinators that says which machines may join, and which are no longer welcome.
+"""The record of the coordinators that says which machines may join, and which were removed.
 
 It has only hashes of secrets. One record holds everything, so that using a token up and taking a machine
 number are one change.
