@@ -21,7 +21,7 @@ from penncloud.deploy import cloud_configuration
 from penncloud.deploy.admission import Admission, AdmissionFailed, Checked, Token
 from penncloud.deploy.certificates import certificate_hosts
 from penncloud.deploy.configuration import Setting, write_configuration
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.deploy.machine_removal import (
     forget_report,
     forget_servers,
@@ -44,6 +44,7 @@ from penncloud.platform.config import parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import listen
+from penncloud.platform.plain_files import replace_file
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, can_connect
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo

@@ -18,9 +18,6 @@ from pathlib import Path
 from attrs import frozen
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
-
-__all__ = ["Layout", "replace_file"]
 
 
 @frozen

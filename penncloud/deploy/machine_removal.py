@@ -9,8 +9,9 @@ from typing import Final
 
 import msgspec
 
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NodeInfo

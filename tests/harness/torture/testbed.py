@@ -18,11 +18,12 @@ from attrs import define, frozen
 from twisted.internet.defer import gatherResults
 
 from penncloud.deploy.configuration import to_toml
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import CHILD_MODULE, server_launch
 from penncloud.deploy.topology import Server, is_port_free
 from penncloud.platform import config
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
 from penncloud.platform.supervisor import Launch, RestartPolicy, SupervisedProcess
 from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture import clock_skew
