@@ -152,6 +152,19 @@ class RepetitionTests(SynchronousTestCase):
             ["01-01 10:00", "03-23 09:00", "03-30 09:00", "04-20 09:00", "05-01 12:00"],
         )
 
+    def test_days_can_be_named_by_their_local_midnight_in_utc(self):
+        master = component(
+            "DTSTART;VALUE=DATE:20260323",
+            "RRULE:FREQ=WEEKLY;COUNT=5",
+            "EXDATE:20260329T220000Z,20260406T040000Z",
+            "RDATE:20260430T150000Z",
+        )
+        moved = component("RECURRENCE-ID:20260412T220000Z", "DTSTART;VALUE=DATE:20260414")
+        self.assertEqual(
+            [each[5:10] for each in starts(CalendarObject(ics(master, moved)))],
+            ["03-23", "04-14", "04-20", "05-01"],
+        )
+
     def test_rule_of_exclusion(self):
         content = event(START, "RRULE:FREQ=DAILY;COUNT=4", "EXRULE:FREQ=WEEKLY;BYDAY=TU,WE")
         self.assertEqual(starts(content), ["2026-03-23 09:00", "2026-03-26 09:00"])

@@ -132,7 +132,9 @@ class Series:
             return value
         start = self.first.start
         if not isinstance(start, datetime):
-            return wall_clock(value).date()
+            # Some programs write a day as its local midnight in UTC. In the east, that is the day before.
+            is_day_before = zone_of(value) is UTC and wall_clock(value).hour > 12
+            return wall_clock(later(value, timedelta(days=is_day_before))).date()
         if not isinstance(value, datetime):
             return datetime.combine(value, start.timetz())
         if value.tzinfo is None or start.tzinfo is None:

@@ -138,7 +138,7 @@ def moved(
         set_times(master, start, end)
         set_rule(master, rule or "", start)
         return [master]
-    shown = series.aligned(occurrence.start)
+    shown = occurrence.start if first.is_all_day else series.aligned(occurrence.start)
     days = wall_clock(start).date() - wall_clock(shown).date()
     is_moved = (time_property("", start), end) != (
         time_property("", occurrence.start),
