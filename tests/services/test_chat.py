@@ -245,8 +245,9 @@ class ChannelTests(ChatCase):
 
     def test_an_archived_channel_is_only_read(self):
         lab = self.create()
-        self.say("last words", channel="lab")
+        message = self.say("last words", channel="lab")
         self.do(self.channels.update(lab, is_archived=True))
+        self.refuses(NotAllowed, self.messages.delete(self.open("anna", "lab"), message.id))
         self.assertRaises(NotAllowed, self.say, "more", channel="lab")
         self.assertEqual(self.texts(self.open("berta", "lab").channel), ["last words"])
 

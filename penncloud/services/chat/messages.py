@@ -79,8 +79,8 @@ def clean_text(text: str) -> str:
 class Messages:
     """Posts and changes messages. A user who writes in a public channel joins it.
 
-    The methods raise Unavailable. All but `delete` also raise TooManyMessages, NotAllowed in an archived
-    channel, and BadChannel if the user cannot join.
+    The methods raise Unavailable, and NotAllowed in an archived channel. All but `delete` also raise
+    TooManyMessages, and BadChannel if the user cannot join.
     """
 
     def __init__(
@@ -211,6 +211,7 @@ class Messages:
     async def delete(self, access: Access, message_id: str) -> None:
         """Delete an own message, or any as a manager. Its replies stay. Raises NoSuchMessage, NotAllowed."""
         channel = access.channel
+        check_not_archived(channel)
         message, unchanged = await self._read(channel, message_id)
         is_audited = message.author != access.user and await self._channels.require_manager(
             access, "You can only delete your own messages."
