@@ -25,6 +25,7 @@ class ChatNotificationTests(NotificationCase):
     def private_channel(self):
         access = self.do(self.cloud.chat.channels.create("anna", "lab", is_private=True))
         self.do(self.cloud.chat.channels.add(access, ["berta"]))
+        self.do(self.cloud.chat.lists.mark_read(self.open("berta", "lab")))
         return access
 
     def set_level(self, user, level, channel="general"):

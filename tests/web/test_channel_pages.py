@@ -44,6 +44,22 @@ class ChannelPageTests(ApiCase):
         await self.go(self.grace, f"{url}/leave")
         self.assertEqual(await self.sidebar(self.grace), {"general": 0})
 
+    async def test_an_added_member_is_notified_until_the_channel_is_opened(self):
+        async def titles(user="grace"):
+            return [
+                each.title for each in (await self.cloud.notifications.news(user)).notifications
+            ]
+
+        url = await self.go(self.ada, "/chat/new", name="lab", members="grace ada")
+        await say(self.cloud, "ada", "Hello", channel="lab")
+        self.assertEqual((await titles(), await titles("ada")), (["ada added you to #lab"], []))
+        await self.grace.get(url)
+        await self.go(self.ada, f"{url}/add", members="grace")
+        self.assertEqual((await titles(), (await self.sidebar(self.grace))["lab"]), ([], 1))
+        await self.go(self.grace, f"{url}/leave")
+        await self.go(self.ada, f"{url}/add", members="grace")
+        self.assertEqual(await titles(), ["ada added you to #lab"])
+
     async def test_addresses_in_a_topic_are_links(self):
         url = await self.go(self.ada, "/chat/new", name="call", topic="1. <b> https://z.org/1.")
         self.assertIn('<bdi>1. &lt;b&gt; <a href="https://z.org/1"', (await self.ada.get(url)).text)

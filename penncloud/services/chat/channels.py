@@ -17,6 +17,7 @@ import msgspec
 from attrs import evolve
 
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.notifications import Notification
 from penncloud.services.chat.access import Access, find_access, group_members, open_channel
 from penncloud.services.chat.lists import Lists
 from penncloud.services.chat.model import (
@@ -34,7 +35,9 @@ from penncloud.services.chat.model import (
     NotAllowed,
     decode_channel,
     is_channel_id,
+    notification_prefix,
 )
+from penncloud.services.chat.notifications import ADDED, MENTION
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import (
     NoSuchAccount,
@@ -96,6 +99,8 @@ class Channels:
         self._environment = common.environment
         self._accounts = common.accounts
         self._audit = common.audit
+        self._people = common.people
+        self._notifications = common.notifications
         self._lists = lists
 
     async def open(self, user: str, name_or_id: str) -> Access:
@@ -148,6 +153,8 @@ class Channels:
         await self._check_accounts(members)
         if not await self.store_new(channel, claims, sorted({user, *members} - {""})):
             raise _taken(channel.name)
+        for member in sorted(set(members)):
+            await self._notify_added(channel, member, actor=user)
         return Access(channel, user, is_member=True)
 
     async def direct(self, user: str, others: Collection[str]) -> Access:
@@ -285,7 +292,8 @@ class Channels:
         await self._check_accounts(users)
         await self.join(access)
         for user in users:
-            await self._add(access.channel, user)
+            if await self._add(access.channel, user):
+                await self._notify_added(access.channel, user, actor=access.user)
 
     async def remove(self, access: Access, user: str) -> None:
         """Remove a member. Only managers may remove other users. Raises BadChannel, NotAllowed."""
@@ -338,12 +346,27 @@ class Channels:
             condition = IfValue(column, channel_id.encode())
             await self._table.mutate(DIRECTORY, [condition, DeleteCell(column)])
 
-    async def _add(self, channel: Channel, user: str) -> None:
+    async def _add(self, channel: Channel, user: str) -> bool:
+        """Return False if the user is a member already."""
         await self._lists.add(user, channel)
         column = MEMBER + user.encode()
         with suppress(Conflict):
             changes = IfVersion(column, 0), PutCell(column, b""), AddToCell(MEMBERS, 1)
             await self._table.mutate(channel.row, changes)
+            return True
+        return False
+
+    async def _notify_added(self, channel: Channel, user: str, *, actor: str) -> None:
+        if actor in ("", user):
+            return
+        await self._lists.set_new(Access(channel, user, is_member=True))
+        # A key that was cleared cannot come again, but a user can be added again.
+        key = notification_prefix(channel.id) + ADDED + self._environment.entropy(6).hex()
+        title = f"{(await self._people.get(actor)).label} added you to #{channel.name}"
+        url = f"/chat/c/{channel.id}"
+        await self._notifications.add(
+            user, Notification(key, MENTION.name, title, channel.topic, url, actor)
+        )
 
     @retry_on_conflict
     async def _change(self, channel: Channel, fields: dict[str, object]) -> Channel:

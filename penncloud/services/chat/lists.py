@@ -74,6 +74,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     read_count: int = 0  # the channel's counter after that message
     level: Level | None = None  # None: the default
     is_closed: bool = False  # a direct conversation, which is listed again at its next message
+    is_new: bool = False  # somebody else has added the user, who has not opened it since
 
     def unread(self, count: int) -> int:
         return max(0, count - self.read_count)
@@ -229,6 +230,7 @@ class Lists:
                 entry,
                 read_id=max(entry.read_id, read_id),
                 read_count=max(entry.read_count, read_count),
+                is_new=False,
             )
 
         listed = await self._change(access, advance)
@@ -265,6 +267,9 @@ class Lists:
         if level != "all":
             await set_following(self._table, access.channel.id, access.user, is_on=False)
         return listed
+
+    async def set_new(self, access: Access) -> None:
+        await self._change(access, lambda x: msgspec.structs.replace(x, is_new=True))
 
     async def set_closed(self, access: Access, is_closed: bool) -> Listed:
         """Hide a direct conversation until its next message, or show it."""

@@ -1,6 +1,7 @@
 """Tells which notifications about messages are still new, and whether their user may still see them.
 
 The key of a notification is `notification_prefix` and the id of the message. `notifier` adds them.
+That about being added to a channel has an empty id, so reading up to any message clears it.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ REPLY: Final = Kind("reply", "Replies in your threads")
 ALL_MESSAGES: Final = Kind("channel", "Channels that notify of all messages", is_mailed=False)
 # Ends the key for a mention that an edit has added. It is new even if the message has been read.
 EDITED: Final = "/edited"
+ADDED: Final = "/added/"
 
 
 def excerpt(message: Message) -> str:
@@ -74,6 +76,8 @@ class ChatNotifications(Source):
         new = []
         for notification, message in zip(stored, map(messages.get, ids), strict=True):
             if message is None:
+                if listed.entry.is_new and ADDED in notification.key:
+                    new.append(notification)
                 continue
             # A user who has the channel open can read a message before its notification is added.
             is_read = not message.thread and message.id <= listed.entry.read_id

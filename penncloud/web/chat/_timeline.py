@@ -80,7 +80,7 @@ async def timeline_values(
     read_id = listed.entry.read_id
     # The unread messages have been deleted, so scripts would find none to mark as read.
     is_all_read = main == Place() and all(each.id <= read_id for each in window.messages)
-    if listed.unread and is_all_read:
+    if listed.entry.is_new or (listed.unread and is_all_read):
         listed = await chat.lists.mark_read(access, read_id or NO_ID)
     # Imported messages count as read, also if they stand after the position.
     is_later = window.older > read_id or any(
