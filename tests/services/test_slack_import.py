@@ -311,6 +311,14 @@ class PeopleTests(SlackCase):
             report = self.run_files(self.files({}), mapping, is_dry=True)
             self.assertEqual((report.accounts["UCARL"], report.accounts["UBERTA"]), ("berta",) * 2)
 
+    def test_a_mapping_takes_the_names_that_the_output_shows_unless_two_have_one(self):
+        files = self.files({})
+        report = self.run_files(files, "carl  s;berta", is_dry=True)
+        self.assertEqual(report.accounts["UCARL"], "berta")
+        files["users.json"][0]["profile"]["real_name"] = "Carl S"
+        error = self.assertRaises(BadMapping, self.run_files, files, "Carl S,carl")
+        self.assertIn("several people have the name “Carl S”; use UANNA or UCARL", str(error))
+
     def test_a_wrong_mapping_is_refused_with_its_line(self):
         self.run_import({"lab": []})
         for mapping, problem in {

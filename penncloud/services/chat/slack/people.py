@@ -8,6 +8,7 @@ has the address of a deleted user as an alias.
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Final
 
@@ -56,15 +57,24 @@ async def _read_mapping(
 ) -> dict[str, str]:
     """Return the username for each Slack id; "" means no account."""
     ids: dict[str, list[str]] = {}
+    names: dict[str, list[str]] = {}
     for user in users.values():
+        if user.name.strip():
+            names.setdefault(_comparable(user.name), []).append(user.id)
         for key in {user.id.lower(), user.handle.lower(), bare_address(user.address)} - {""}:
             ids.setdefault(key, []).append(user.id)
     accounts: dict[str, str] = {}
     for line, person, typed in _pairs(data):
+        where = f"line {line} of the mapping"
         found = ids.get(bare_address(person).removeprefix("@")) or _outsider(person)
+        if not found:
+            found = names.get(_comparable(person), [])
+            if len(found) > 1:
+                raise BadMapping(
+                    f"{where}: several people have the name “{person}”; use {' or '.join(found)}"
+                )
         name = user_name(typed, common.cluster.domains)
         is_account = await _is_account(common, name)
-        where = f"line {line} of the mapping"
         if not found and not is_account and not accounts:
             continue  # a title or the header
         if not found:
@@ -105,6 +115,10 @@ def _heading(cell: str) -> str:
     if "slack" in words:
         return "slack"
     return "here" if words & {"user", "username", "account", "here", "penncloud"} else ""
+
+
+def _comparable(name: str) -> str:
+    return " ".join(unicodedata.normalize("NFC", name).casefold().split())
 
 
 def _outsider(person: str) -> list[str]:
