@@ -176,7 +176,7 @@ def stored_element(xml: str) -> Element:
 
 def stored_text(xml: str) -> str:
     """Return the text in an element that `serialize` has written."""
-    return "".join(stored_element(xml).itertext())
+    return "".join(fromstring(f"<stored{DECLARATIONS}>{xml}</stored>").itertext())
 
 
 def document(request: WebRequest, root: str, content: str, prefix: str = "d") -> bytes:
