@@ -114,7 +114,7 @@ def _set(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
         stored, _ = await cloud.backup_plans.read()
         old = stored.plan if stored else _DEFAULTS
-        if old.target != target:
+        if old.target != target or old.machine not in await cloud.backup_plans.machines():
             changes.setdefault("machine", cloud.cluster.machine)
         plan = checked_plan(msgspec.structs.replace(old, target=target, **changes))
         chosen = key
