@@ -46,6 +46,11 @@ def decode_typed(data: bytes) -> tuple[str, bool]:
     return "\n".join(lines), is_legacy
 
 
+def with_newlines(text: str) -> str:
+    """Return a text with LF for all line breaks. Office programs copy some as a vertical tab or form feed."""
+    return re.sub(r"\r\n?|[\v\f]", "\n", text)
+
+
 def is_misread(text: str) -> bool:
     """Return whether a text that was read as Windows-1252 is probably in another charset."""
     return _NOT_WESTERN.search(text) is not None

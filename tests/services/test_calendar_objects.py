@@ -37,6 +37,9 @@ class SyntaxTests(SynchronousTestCase):
         self.assertEqual((read.text, read.parameter("CN")), (text, text))
         self.assertLessEqual(max(map(len, calendar.encode().split(b"\r\n"))), 75)
 
+    def test_line_breaks_of_office_programs_stay_line_breaks(self):
+        self.assertEqual(text_property("DESCRIPTION", "a\vb\fc").text, "a\nb\nc")
+
     def test_fold_within_a_character(self):
         data = ics(component(START, "SUMMARY:ü")).replace(b"\xc3", b"\xc3\r\n ")
         self.assertEqual(CalendarObject(data).main.text("SUMMARY"), "ü")

@@ -107,8 +107,8 @@ class MessageTests(ChatCase):
         self.assertEqual(self.texts(), [])
 
     def test_control_characters_are_removed(self):
-        self.say("a\u202eb\x07c\r\nd\te")
-        self.assertEqual(self.texts(), ["abc\nd\te"])
+        self.say("a\u202eb\x07c\r\nd\te\vf\fg")
+        self.assertEqual(self.texts(), ["abc\nd\te\nf\ng"])
 
     def test_pasted_lines_keep_the_indentation_of_the_first(self):
         self.say(" \n    if a:\n        b\n")

@@ -47,6 +47,10 @@ class CardTests(TestCase):
         )
         self.assertEqual(photo_of(read_card(data)), b"\xff\xd8\xff\0\0\0")
 
+    def test_line_breaks_of_office_programs_stay_line_breaks(self):
+        changed = with_fields(read_card(card("FN:A")), Fields(full_name="A", note="a\vb"))
+        self.assertEqual(fields_of(changed).note, "a\nb")
+
     def test_files_as_editors_save_and_join_them(self):
         text = card("FN:Zoë Müller", "URL:http\\://example.org", "NOTE:a\r\nsecond line").decode()
         for data in (

@@ -153,6 +153,9 @@ class HeaderTests(SynchronousTestCase):
     def test_control_characters_and_direction_overrides_are_removed(self) -> None:
         self.assertEqual(headers.decode_text("a\u202egpj.exe\x07\r\nb".encode()), "agpj.exe b")
 
+    def test_line_breaks_of_office_programs_separate_words(self) -> None:
+        self.assertEqual(headers.clean_text("a\vb\fc"), "a b c")
+
     def test_unknown_and_dangerous_charsets(self) -> None:
         """Unknown charsets, and codecs that are not charsets, are read as UTF-8 or windows-1252."""
         self.assertEqual(headers.decode_bytes("ü".encode(), "x-unknown"), "ü")

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from attrs import define, field
 
+from penncloud.platform.typed_text import with_newlines
 from penncloud.services.base.content_lines import folded
 from penncloud.services.identity.collections import BadObject
 
@@ -24,7 +25,6 @@ _PARAMETER: Final = re.compile(r';([^=;"]++)=((?:"[^"]*+"|[^";]++)*+)')
 _ESCAPE: Final = re.compile(r"\\([\\;,nN:\"])")
 _CARET: Final = re.compile(r"\^[n^']")
 _CARETS: Final = {"^n": "\n", "^^": "^", "^'": '"'}  # RFC 6868
-_LINE_END: Final = re.compile(r"\r\n?")
 # XML cannot carry these, so one of them would break the answer to a whole synchronization.
 CONTROLS: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
@@ -179,7 +179,7 @@ def _components(lines: Iterable[str]) -> Iterator[Component]:
 
 
 def _clean(text: str) -> str:
-    return CONTROLS.sub("", _LINE_END.sub("\n", text))
+    return CONTROLS.sub("", with_newlines(text))
 
 
 def _quoted(value: str) -> str:

@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.typed_text import with_newlines
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.attachments import Attachments
@@ -70,7 +71,7 @@ _FORBIDDEN: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u20
 
 def clean_text(text: str) -> str:
     """Return the text of a message as it is stored. The first of several lines keeps its indentation."""
-    text = _FORBIDDEN.sub("", text.replace("\r\n", "\n").replace("\r", "\n")).rstrip()
+    text = _FORBIDDEN.sub("", with_newlines(text)).rstrip()
     space = text[: len(text) - len(text.lstrip())]
     text = text.lstrip()
     return space.rpartition("\n")[2] + text if "\n" in text else text

@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import field, frozen
 
+from penncloud.platform.typed_text import with_newlines
 from penncloud.services.base.charsets import guess_codec
 from penncloud.services.base.content_lines import folded
 from penncloud.services.identity.collections import BadObject, check_size
@@ -114,7 +115,7 @@ class Card:
 
 
 def escape(text: str) -> str:
-    text = _CONTROL.sub("", re.sub(r"\r\n?", "\n", text))
+    text = _CONTROL.sub("", with_newlines(text))
     return re.sub(r"[\\,;]", r"\\\g<0>", text).replace("\n", "\\n")
 
 

@@ -273,9 +273,9 @@ def clean_text(text: str) -> str:
     """Return one line of text without control characters, direction overrides and surrogates."""
     if not (text.isascii() and text.isprintable()):
         text = "".join(
-            " " if char in "\t\r\n" else char
+            " " if char in "\t\r\n\v\f" else char
             for char in text
-            if char in "\t\r\n" or unicodedata.category(char) not in ("Cc", "Cs", "Co")
+            if char in "\t\r\n\v\f" or unicodedata.category(char) not in ("Cc", "Cs", "Co")
         )
         text = re.sub("[\u202a-\u202e\u2066-\u2069\u200e\u200f\u061c\ufeff]", "", text)
     return (re.sub(r" {2,}", " ", text) if "  " in text else text).strip()

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from attrs import define, evolve
 
+from penncloud.platform.typed_text import with_newlines
 from penncloud.services.chat.slack import mrkdwn
 from penncloud.services.chat.slack.lines import (
     BOLD,
@@ -44,7 +45,7 @@ def text_at(parent: Json, *keys: str) -> str:
         if isinstance(value, str) and value:
             if value.isprintable():
                 return value
-            return _UNPRINTABLE.sub("", _COLORS.sub("", re.sub(r"\r\n?", "\n", value)))
+            return _UNPRINTABLE.sub("", _COLORS.sub("", with_newlines(value)))
         if isinstance(value, (int, float)) and not isinstance(value, bool):
             return str(value)
     return ""
