@@ -36,6 +36,11 @@ class OperatorTests(SearchCase):
                 " ".join(sorted(await self.find(query, circumstances))), expected, query
             )
 
+    async def test_a_minus_before_a_number_is_its_sign(self) -> None:
+        await self.deliver(message("1", "freezer at -80 °C"))
+        await self.deliver(message("2", "freezer at -20 °C"))
+        await self.check({"freezer -80": "1", "−80": "1", 'freezer -"80"': "2"})
+
     async def test_boolean_operators(self) -> None:
         for subject, text in zip(
             "1234", ("lunch cat", "lunch dog", "cat or dog", "lunchtime"), strict=True

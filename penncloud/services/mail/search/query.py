@@ -71,7 +71,7 @@ _IS: Final[Mapping[str, Condition]] = {
 
 _BRACKETS: Final[Mapping[str, str]] = {"(": ")", "\uff08": "\uff09", "{": "}"}
 _SPACES: Final = re.compile(r"\s*")
-_MINUS: Final = re.compile(r"[-\u2013\u2212\uff0d](?![-\s]|\Z)")
+_MINUS: Final = re.compile(r"[-\u2013\u2212\uff0d](?![-\s\d]|\Z)")
 _OR: Final = re.compile(r"(?:OR|\|\|?)(?![^\s(\"\u201c])")
 _AND: Final = re.compile(r"(?:AND|&&)(?![^\s(\"\u201c])")
 _NOT: Final = re.compile(r"NOT(?=[\s(\"\u201c])")
