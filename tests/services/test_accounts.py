@@ -52,6 +52,12 @@ class AccountsTests(AccountsAndSessionsCase):
         self.assertIsNone(await self.accounts.verify("anna", "correct house"))
         self.assertIsNone(await self.accounts.verify("anna", "x" * 5000))
 
+    async def test_accents_can_be_composed_or_not(self) -> None:
+        passwords, forms = self.accounts.passwords, ("Schl\xfcssel", "Schlu\u0308ssel")
+        for chosen, typed in (forms, forms[::-1]):
+            self.assertTrue(await passwords.verify(await passwords.hash(chosen), typed))
+        self.assertTrue(await passwords.verify(QUICK.hash(forms[1]), forms[1]))
+
     async def test_store_contains_only_the_password_hash(self) -> None:
         await self.accounts.create("anna", "correct horse")
         cell = await self.table.get(user_row("anna"), b"account")

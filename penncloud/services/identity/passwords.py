@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import unicodedata
+from contextlib import suppress
 from functools import cache
 from importlib.machinery import PathFinder
 from importlib.util import find_spec, module_from_spec
@@ -89,7 +91,7 @@ class Passwords:
     async def hash(self, password: str, *, client: str = "", account: str = "") -> str:
         """Return the hash to store, including salt and parameters."""
         return await self._queue.run(
-            client, account, lambda: self._hash_in_thread(self._hasher.hash, password)
+            client, account, lambda: self._hash_in_thread(self._hasher.hash, _composed(password))
         )
 
     async def verify(
@@ -116,7 +118,13 @@ class Passwords:
             self._dummy_hash = await self.hash("no account has this password")
 
     def _matches(self, stored: str, password: str) -> bool:
-        try:
-            return self._hasher.verify(stored, password)
-        except (VerificationError, InvalidHashError):
-            return False
+        # The hashes of release 0.3 and earlier are of the password as it was typed.
+        for form in dict.fromkeys((_composed(password), password)):
+            with suppress(VerificationError, InvalidHashError):
+                return self._hasher.verify(stored, form)
+        return False
+
+
+def _composed(password: str) -> str:
+    """Return the same text for both ways in which devices encode a letter with an accent (RFC 8265, 4.2)."""
+    return unicodedata.normalize("NFC", password)
