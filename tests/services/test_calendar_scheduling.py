@@ -272,6 +272,15 @@ class RoomsTest(InvitationCase):
         await self.put(user, vevent(*self.people(user, "room+lab"), *lines, uid=user, **times))
         return participants((await self.copy(user, user)).content.main)[0]
 
+    async def test_without_a_chosen_zone_a_refusal_has_that_of_the_event(self):
+        await self.book("ada")
+        event = [
+            x for x in vevent(*self.people("bob", "room+lab")) if x[:5] not in ("DTSTA", "DTEND")
+        ]
+        event[1:1] = ["DTSTAMP:20270201T000000Z", "DTSTART;TZID=Europe/Berlin:20270308T103000"]
+        await self.put("bob", event)
+        self.assertIn("10:00\N{EN DASH}11:00 (Europe/Berlin)", *await self.news("bob"))
+
     async def test_a_room_accepts_only_if_it_is_free_and_tells_why(self):
         self.assertEqual((await self.book("ada", day=22))[1:], ("Laboratory", "ACCEPTED", True, ""))
         room = await self.book("bob", WEEKLY)

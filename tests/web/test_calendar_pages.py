@@ -397,6 +397,10 @@ class AttendeeTests(PagesCase):
         states = re.findall(r'class="state \w+">(\w+)', page)
         self.assertEqual(states, ["Free", "Busy", "Busy", "Unknown"])
         self.assertNotIn("Secret", page)
+        await self.cloud.groups.create("team", members=["ada", "grace"])
+        page = (await grace.post("/calendar/free-times", form.fields | {"attendees": "team"})).text
+        rows = re.findall(r'(?s)<bdi>(\w+).*?class="state \w+">(\w+)', page)
+        self.assertEqual(rows, [("You", "Free"), ("ada", "Busy")])
 
 
 class LiveTests(SynchronousTestCase):

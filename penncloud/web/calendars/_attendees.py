@@ -173,6 +173,21 @@ def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[floa
     }
 
 
+async def _with_members(
+    context: WebContext, user: str, invited: Mapping[str, NamedAddress]
+) -> dict[str, str]:
+    """Return the labels of attendees by their addresses. The members of a group replace it."""
+    addresses, labels = context.cloud.scheduling.addresses, dict[str, str]()
+    routes = await addresses.routes(list(invited)[:MAX_FREE_TIMES], user)
+    for key, each in invited.items():
+        route = routes.get(key)
+        members = route.users if route and not route.user else ()
+        labels |= {addresses.main(name): name for name in members}
+        if not members or (route and route.is_mailed):
+            labels[key] = each.name or user_name(each.address, context.cluster.domains)
+    return labels
+
+
 def mount(app: Application, context: WebContext) -> None:
     @app.route("/calendar/free-times", methods=["POST"])
     async def free_times(request: WebRequest) -> bytes:
@@ -188,11 +203,8 @@ def mount(app: Application, context: WebContext) -> None:
         rooms = await rooms_by_address(context) if form.all("rooms") else {}
         labels = {f"{login.name}@{context.cluster.domain}": "You"}
         labels |= {x: rooms[x] for x in form.all("rooms") if x in rooms}
-        labels |= {
-            key: x.name or user_name(x.address, context.cluster.domains)
-            for key, x in invited.items()
-            if key not in labels
-        }
+        named = await _with_members(context, login.name, invited)
+        labels |= {key: label for key, label in named.items() if key not in labels}
         bar, span = _Bar.around(start, end), (instant(start), instant(end))
 
         async def row(address: str) -> object:

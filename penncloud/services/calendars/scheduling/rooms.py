@@ -10,7 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from datetime import tzinfo
+from datetime import UTC, tzinfo
 from itertools import accumulate, islice
 from typing import Final, Literal
 
@@ -31,7 +31,7 @@ from penncloud.services.calendars.scheduling.versions import (
     organizer_of,
     stamp_of,
 )
-from penncloud.services.calendars.times import DAY_S
+from penncloud.services.calendars.times import DAY_S, zone_of
 from penncloud.services.calendars.view import CalendarView, Shown, name_for
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import is_valid_name
@@ -208,7 +208,9 @@ class Rooms:
                 key = "" if each.component is message.series.master else each.key
                 if key not in refusals:
                     holder = other.occurrence.component.text("SUMMARY")
-                    time = time_span(other.occurrence.start, other.occurrence.end, zone)
+                    # UTC stands for a profile without a zone.
+                    shown = (zone_of(each.start) or zone) if zone is UTC else zone
+                    time = time_span(other.occurrence.start, other.occurrence.end, shown)
                     refusals[key] = f"{holder} has booked it for {time}."
         return refusals
 
