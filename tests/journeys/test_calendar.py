@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import wait_for
+from tests.journeys.browser import DESKTOP, wait_for
 from tests.journeys.journey import Journey
 
 
@@ -45,5 +45,9 @@ class CalendarJourney(Journey):
         invited.click()
         cyril.page.get_by_role("button", name="Maybe").click()
         expect(invited).not_to_contain_text("unanswered")
+        page.set_viewport_size({"width": DESKTOP[0], "height": 240})
         own.press("Enter")
+        expect(page.get_by_role("link", name="Edit")).to_be_focused()
+        expect(page.get_by_role("heading", name="Journal club")).to_be_in_viewport()
+        page.set_viewport_size({"width": DESKTOP[0], "height": DESKTOP[1]})
         expect(page.get_by_role("list", name="Attendees")).to_contain_text("Maybe")

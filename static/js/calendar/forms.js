@@ -54,6 +54,8 @@ export function enhance(content, url, onDone) {
     assist(eventForm);
   }
   (content.querySelector(".problem") ? content.querySelector("h1") : content.querySelector("[autofocus]"))?.focus();
+  // A long event is read from its title, although this button is at its end.
+  content.querySelector("[data-focus]")?.focus({ preventScroll: true });
   let isSending = false;
   content.addEventListener("submit", async (event) => {
     event.preventDefault();
