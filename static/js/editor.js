@@ -29,6 +29,11 @@ function applyStyles(root) {
   for (const element of root.querySelectorAll("[data-style]")) {
     element.style.cssText = element.dataset.style;
     delete element.dataset.style;
+    // Word's lists have their margin in a style sheet, which is dropped. Their bullets would be left of the page.
+    const { textIndent, marginLeft, paddingLeft } = element.style;
+    if (textIndent.startsWith("-") && !parseFloat(marginLeft) && !parseFloat(paddingLeft)) {
+      element.style.marginLeft = textIndent.slice(1);
+    }
   }
 }
 

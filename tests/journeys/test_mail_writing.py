@@ -17,6 +17,12 @@ _PASTE_IMAGE = """async (editor) => {
   clipboardData.items.add(new File([image], "image.png", { type: "image/png" }));
   editor.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
 }"""
+_PASTE_WORD_LIST = """(editor) => {
+  const item = (text) => `<p class=MsoListParagraph style='text-indent:-18pt;mso-list:l0 level1'>${text}</p>`;
+  const clipboardData = new DataTransfer();
+  clipboardData.setData("text/html", item("1. Thaw") + item("2. Spin"));
+  editor.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
+}"""
 
 
 class WritingJourney(Journey):
@@ -68,6 +74,10 @@ class WritingJourney(Journey):
         press("Enter")
         link = self.editor(page).get_by_role("link", name="kim@example.org")
         expect(link).to_have_attribute("href", "mailto:kim@example.org")
+        self.editor(page).evaluate(_PASTE_WORD_LIST)
+        expect(self.editor(page).locator("p", has_text="2. Spin")).to_have_css(
+            "margin-left", "24px"
+        )
 
     def check_formatting(self, text: Locator) -> None:
         for tag, content in (("b", "Bold"), ("i", "Italic"), ("u", "Underlined")):
