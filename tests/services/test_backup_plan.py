@@ -311,12 +311,20 @@ class AutomaticBackupTests(BackupTestCase):
     def test_restored_cloud_has_the_plan_paused(self):
         self.start()
         saved = Repository(self.root, self.recovery_key).latest().plan
-        cloud = Cloud(MemoryTable(), self.environment, Cluster())
+        cloud = Cloud(MemoryTable(), self.environment, Cluster(), directory=self.servers)
         self.assertTrue(self.run_now(cloud.backup_plans.adopt(saved)))
         self.assertEqual(
             self.run_now(cloud.backup_plans.status()).plan, replace(self.plan, paused=True)
         )
         self.assertTrue(self.run_now(cloud.backup_plans.is_key(self.recovery_key)))
+
+    def test_the_only_machine_of_a_restored_cloud_has_the_directory(self):
+        self.start()
+        saved = Repository(self.root, self.recovery_key).latest().plan
+        self.servers.set(storage_on(1))
+        cloud = Cloud(MemoryTable(), self.environment, Cluster(), directory=self.servers)
+        self.run_now(cloud.backup_plans.adopt(saved))
+        self.assertEqual(self.run_now(cloud.backup_plans.status()).plan.machine, "machine-1")
 
     def test_schedule_goes_on_after_a_restore_has_deleted_its_job(self):
         self.start()

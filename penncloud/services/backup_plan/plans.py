@@ -185,7 +185,11 @@ class BackupPlans:
         """
         is_new = saved is not None and (await self.read())[0] is None
         if saved is not None and is_new:
-            paused = replace(saved, plan=replace(saved.plan, paused=True))
+            plan = replace(saved.plan, paused=True)
+            # The machines of another cloud have other names. With only one, there is no choice.
+            if plan.machine and len(machines := await self.machines()) == 1:
+                plan = replace(plan, machine=machines[0])
+            paused = replace(saved, plan=plan)
             await self._change(lambda cells: _Cells(cells.stored or paused, cells.state))
         await self._common.jobs.cancel(BACKUP)
         if (await self.read())[0] is not None:
