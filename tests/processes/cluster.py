@@ -46,7 +46,7 @@ _reservations: list[socket.socket] = []
 WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
-# Commands that may keep running as the agent. `up --detach` leaves that to a child.
+# Commands that may keep running as the agent. With --detach, they leave that to a child.
 _STARTING = ("agent", "join", "setup", "up")
 
 
@@ -116,6 +116,9 @@ class RunningCluster:
             # Enough for a primary on each storage server.
             "--set=coordinator.initial_tablets=6",
         ]
+        if IS_TEST_RUN and set(WITHOUT_REPLICAS) <= set(self._options):
+            # No tablet can fail over, and heartbeats are most of the work of an idle cluster.
+            settings.append("--set=coordinator.heartbeat_ms=500")
         self.command(
             [*up, *self._ports, *settings, *self._options], stdin, timeout_s=PATIENCE_S + 60
         )
@@ -210,7 +213,7 @@ class RunningCluster:
         """Run a `penncloud` command. `prefix` is a command that runs the rest of its arguments."""
         done = None
         # Benchmarks measure the memory of the agent, which a fork would change.
-        is_detached = IS_TEST_RUN and list(arguments[:2]) == ["up", "--detach"]
+        is_detached = IS_TEST_RUN and arguments[0] in ("join", "up") and "--detach" in arguments
         if not prefix and (is_detached or arguments[0] not in _STARTING):
             done = forked_commands.run(arguments, stdin, program_environment(), timeout_s)
         if done is None:

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.harness.torture.network import NamespaceNetwork
+from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster, free_ports
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -20,6 +21,8 @@ from tests.waiting import PATIENCE_S, wait_until
 PASSWORD = "correct horse battery"
 # A request that takes longer counts as not acknowledged.
 _TIMEOUT_S = 3
+# Between two writes of a kind.
+_PAUSE_S = 0.1 if IS_LONG else 0.4
 _NETWORK_NAMESPACE = 0x40000000
 
 
@@ -40,8 +43,7 @@ class Machine(RunningCluster):
             stdin.encode(),
             expect,
             timeout_s=2 * PATIENCE_S,
-            # With a prefix, the command has a process of its own, which can become an agent.
-            prefix=[*self.prefix, *prefix] or (["env"] if arguments[0] == "join" else []),
+            prefix=[*self.prefix, *prefix],
         )
         return (done.stdout + done.stderr).decode()
 
@@ -146,7 +148,7 @@ class Load:
 
     def _write(self, kind):
         for number in itertools.count():
-            if self._stopping.wait(0.1):
+            if self._stopping.wait(_PAUSE_S):
                 return
             machine, name = self._machines[number % len(self._machines)], f"{kind}-{number}"
             user = self._user_at(machine, self._user.cookies, self._user.csrf)

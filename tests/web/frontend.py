@@ -10,7 +10,7 @@ from typing import Any
 
 import treq
 from attrs import define, field
-from jinja2.bccache import Bucket, BytecodeCache
+from jinja2.bccache import Bucket, FileSystemBytecodeCache
 from prometheus_client import CollectorRegistry
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
@@ -30,24 +30,23 @@ from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
 from tests.harness.memory_table import MemoryTable
 from tests.services.fake_server_control import FakeServerControl
-from tests.speed import QUICK
+from tests.speed import CACHE, QUICK
 
 
-class _CompiledTemplates(BytecodeCache):
-    """Cache for Jinja in memory, so that each frontend does not compile the templates again."""
+class _CompiledTemplates(FileSystemBytecodeCache):
+    """Cache for Jinja, so that each frontend does not compile the templates again."""
 
     def __init__(self) -> None:
+        super().__init__(CACHE)
         self._buckets: dict[tuple[str, str], Bucket] = {}
 
     def get_bucket(self, environment: Any, name: str, filename: Any, source: str) -> Bucket:
         if (name, source) not in self._buckets:
-            self._buckets[name, source] = Bucket(environment, name, "")
+            self._buckets[name, source] = super().get_bucket(environment, name, filename, source)
         return self._buckets[name, source]
 
-    def set_bucket(self, bucket: Bucket) -> None:
-        pass  # Jinja has put the code into the bucket
 
-
+rendering._read_template = cache(rendering._read_template)
 rendering.Templates = partial(rendering.Templates, bytecode_cache=_CompiledTemplates())
 # The static files have some megabytes, which each frontend would read and hash again.
 web_server.Statics = cache(web_server.Statics)
