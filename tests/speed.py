@@ -30,6 +30,9 @@ set_hypothesis_home_dir(Path(__file__).parents[1] / ".hypothesis")
 # Workers would send two lines of log to trial for each connection.
 Factory.noisy = False
 
+# At its end, each worker would spend many seconds on collecting the garbage of all its tests.
+atexit.register(gc.freeze)
+
 
 def _collect_young_garbage(_modules):
     """Free the objects of the previous test while they are still in the processor's cache."""

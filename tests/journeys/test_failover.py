@@ -13,6 +13,7 @@ from playwright.sync_api import Page, expect
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
 from tests.journeys.shared import VisitedCluster
+from tests.long import IS_LONG
 from tests.waiting import PATIENCE_S
 
 # Errors that a browser logs when a server does not respond.
@@ -23,7 +24,7 @@ _CONNECTION_ERRORS = (
     "Failed to fetch",
     "net::ERR",
 )
-_FILE_BYTES = 200_000_000
+_FILE_BYTES = 200_000_000 if IS_LONG else 100_000_000
 _CHUNK_BYTES = 1_000_000
 _HAS_SENT_A_PART = """() => {
   const bar = document.querySelector("[data-uploads] progress");
@@ -31,7 +32,7 @@ _HAS_SENT_A_PART = """() => {
 }"""
 _FULL_SPEED = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
 # Bytes per second at which the upload takes long enough to stop a server meanwhile.
-_UPLOAD_SPEED = 10_000_000
+_UPLOAD_SPEED = _FILE_BYTES // 20
 _UPLOAD_TIMEOUT_MS = 120_000
 
 

@@ -18,6 +18,7 @@ from typing import Final
 from imapclient import IMAPClient
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -32,9 +33,10 @@ class MailFailureTests(SynchronousTestCase):
     def test_no_message_is_lost(self) -> None:
         cluster = RunningCluster(self.mktemp(), ["--smtp=2", "--coordinators=1"])
         self.addCleanup(cluster.kill_all)
-        kills, found = deliver_during_failures(cluster, 400)
+        count = 400 if IS_LONG else 200
+        kills, found = deliver_during_failures(cluster, count)
         self.assertGreater(kills, 0)
-        self.assertEqual(found, {f"<{number}@example.org>": 1 for number in range(400)})
+        self.assertEqual(found, {f"<{number}@example.org>": 1 for number in range(count)})
 
 
 def deliver_during_failures(cluster: RunningCluster, messages: int) -> tuple[int, Counter[str]]:

@@ -6,16 +6,19 @@ import random
 import re
 from collections.abc import Callable
 from functools import cache, partial
+from types import SimpleNamespace
 from typing import Any
 
 import treq
 from attrs import define, field
 from jinja2.bccache import Bucket, FileSystemBytecodeCache
+from klein import Klein
 from prometheus_client import CollectorRegistry
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.interfaces import IListeningPort
 from twisted.web.client import Agent, HTTPConnectionPool
+from werkzeug.routing import Rule
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
@@ -81,6 +84,37 @@ class _SharedMap(MatchingMap):
 
 
 application.MatchingMap = _SharedMap
+_RULES: dict[str, Any] = {}  # by endpoint
+
+
+class _LazyEndpoints(dict):
+    """Lets Klein wrap the function of a route at its first request. A test uses few of the routes."""
+
+    def __init__(self) -> None:
+        self.waiting: dict[str, tuple[str, dict[str, Any], Any]] = {}
+
+    def __missing__(self, endpoint: str) -> Any:
+        url, options, function = self.waiting[endpoint]
+        app = Klein()
+        app._url_map, app._endpoints = _SharedMap(), self
+        app.route(url, **options)(function)
+        return self[endpoint]
+
+
+def _route_lazily(app: Any, url: str, **options: Any) -> Callable[[Any], None]:
+    def register(function: Any) -> None:
+        if not isinstance(app._endpoints, _LazyEndpoints):
+            app._endpoints = _LazyEndpoints()
+        endpoint = options["endpoint"]
+        app._endpoints.waiting[endpoint] = url, options, function
+        if endpoint not in _RULES:
+            _RULES[endpoint] = Rule(url, **options)
+        app.url_map.add(_RULES[endpoint])
+
+    return register
+
+
+application.Klein = SimpleNamespace(route=_route_lazily, handle_errors=Klein.handle_errors)
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:

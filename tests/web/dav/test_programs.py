@@ -8,6 +8,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from tests.long import IS_LONG
 from tests.web.dav.programs import ODD_NAMES, ProgramCase
 
 _CADAVER = """
@@ -121,8 +122,8 @@ class RcloneTests(ProgramCase):
         return await self.run_program("rclone", *arguments, *options)
 
     async def test_copy_and_sync(self) -> None:
-        """200 files with odd names are copied both ways without differences."""
-        self.write_files(200)
+        """Files with odd names are copied both ways without differences."""
+        self.write_files(200 if IS_LONG else 50)
         await self.rclone("copy", "local", "checksums:backup")
         output = await self.rclone("check", "local", "checksums:backup")
         self.assertNotIn("could not be checked", output)
