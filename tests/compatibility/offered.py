@@ -124,6 +124,36 @@ def routes(application):
             yield from (f"route {method} {form}" for method in rule.methods)
 
 
+def api(description):
+    """Yield the parameters, JSON keys and error codes of each route in an OpenAPI description."""
+    schemas = description["components"]["schemas"]
+    for path, operations in description["paths"].items():
+        for method, operation in operations.items():
+            line = f"api {method.upper()} {re.sub('{[^}]*}', '<>', path.removeprefix('/api/v1'))}"
+            yield from (f"{line} {x['name']}" for x in operation["parameters"] if x["in"] != "path")
+            yield from _schema_keys(f"{line} body", operation.get("requestBody"), schemas)
+            for status, response in operation["responses"].items():
+                if int(status) < 400:
+                    yield from _schema_keys(f"{line} {status}", response, schemas)
+                # Most routes have the same codes.
+                for code in re.findall(r"`(\w+)`", response["description"]):
+                    yield f"api error {status} {code}"
+
+
+def _schema_keys(line, value, schemas):
+    if isinstance(value, list):
+        for item in value:
+            yield from _schema_keys(line, item, schemas)
+    elif isinstance(value, dict) and "$ref" in value:
+        yield from _schema_keys(line, schemas[value["$ref"].rpartition("/")[2]], schemas)
+    elif isinstance(value, dict) and "properties" in value:
+        for key, item in value["properties"].items():
+            yield f"{line}.{key}"
+            yield from _schema_keys(f"{line}.{key}", item, schemas)
+    elif isinstance(value, dict):
+        yield from _schema_keys(line, list(value.values()), schemas)
+
+
 def of_cloud(cloud):
     """Yield the metrics and JSON keys of a running cloud without TLS."""
     yield from json_keys(
@@ -133,6 +163,7 @@ def of_cloud(cloud):
     for line, output in zip(lines, cloud.run_all(*lines), strict=True):
         yield from json_keys(f"json {line} ", json.loads(output))
     admin = cloud.user("admin")
+    yield from api(json.loads(admin.get("/api/v1/openapi.json")))
     admin.log_in("password")
     admin.change_password("password", "correct horse")
     admin.upload("a.txt", b"a")
