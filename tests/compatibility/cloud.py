@@ -1,6 +1,7 @@
 """A small cloud that runs with the code of any release, and clients for it. All calls block."""
 
 import contextlib
+import hashlib
 import imaplib
 import json
 import os
@@ -11,6 +12,7 @@ import sys
 import threading
 import time
 from base64 import b64encode
+from functools import partialmethod
 from pathlib import Path
 
 from tests.processes.cluster import ROOT, RunningCluster, free_ports, program_environment
@@ -36,6 +38,10 @@ _CLOCK = "import time\ntime.time = lambda real=time.time: real() + {}\n"
 
 def password_of(name):
     return f"{name}'s password"
+
+
+def digest(content):
+    return f"{len(content)} bytes {hashlib.sha256(content).hexdigest()[:16]}"
 
 
 class Cloud(contextlib.ExitStack):
@@ -117,6 +123,11 @@ class Cloud(contextlib.ExitStack):
         with smtplib.SMTP("127.0.0.1", self.cluster.document.smtp[0].port, "localhost") as client:
             client.sendmail("zoe@example.com", [f"{recipient}@{DOMAIN}"], message)
 
+    def post_to_webhook(self, path, text):
+        body = json.dumps({"text": text}).encode()
+        answer = self.user("").request("POST", path, [body], {"content-type": "application/json"})
+        assert answer.status == 200, answer
+
     def imap(self, name, password):
         client = imaplib.IMAP4("127.0.0.1", self.cluster.document.imap[0].port)
         client.login(name, password)
@@ -137,5 +148,29 @@ class App:
     def request(self, method, path, body=b"", **headers):
         headers = self._headers | {name.replace("_", "-"): text for name, text in headers.items()}
         answer = self._user.request(method, path, [body], headers)
+        assert answer.status < 300, f"{method} {path}: {answer.status} {answer.body[:300]}"
+        return answer.body
+
+
+class Api:
+    """A script that uses the JSON API. Keyword arguments are the fields of the body."""
+
+    def __init__(self, cloud, token):
+        self._user, self._token = cloud.user(""), token
+
+    def get(self, path):
+        return json.loads(self.request("GET", path))
+
+    def _send(self, method, path, /, **fields):
+        body = json.dumps(fields).encode() if fields else b""
+        return json.loads(self.request(method, path, body) or "null")
+
+    post = partialmethod(_send, "POST")
+    put = partialmethod(_send, "PUT")
+    patch = partialmethod(_send, "PATCH")
+
+    def request(self, method, path, body=b"", content_type="application/json"):
+        headers = {"authorization": f"Bearer {self._token}", "content-type": content_type}
+        answer = self._user.request(method, f"/api/v1{path}", [body], headers)
         assert answer.status < 300, f"{method} {path}: {answer.status} {answer.body[:300]}"
         return answer.body

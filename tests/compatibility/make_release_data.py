@@ -3,7 +3,8 @@
     python -m tests.compatibility.make_release_data 0.3 66ecd9a6
 
 Run it once after each release, and first add the new kinds of data here and in `survey.py`. The archive also
-has the release's example configuration, and `expected.json` with what the release itself has read.
+has the release's example configuration, and `expected.json` with what the release itself has read. From 0.4
+on, it has a second backup, which is encrypted, and its recovery key.
 """
 
 import argparse
@@ -22,7 +23,8 @@ from pyotp import TOTP
 
 from penncloud.services.files.entries import ROOT
 from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of
-from tests.compatibility.survey import LINK_PASSWORD, messages, survey
+from tests.compatibility.survey import LINK_PASSWORD, differences, messages, survey
+from tests.compatibility.team_data import fill_teams
 from tests.services.software_passkey import SoftwarePasskey
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -39,6 +41,7 @@ _OWN_SETTINGS = {
         'cluster.other_domains=["example.net","a.test, b.test"]',
         "cluster.acme_email=“admin@example.org”\xa0",
     ),
+    (0, 4): ("cluster.max_message_bytes=5000000",),
 }
 
 
@@ -53,17 +56,40 @@ def main(version, commit):
         with Cloud(directory, code) as cloud:
             settings = (*_SETTINGS, *_OWN_SETTINGS.get(release, ()))
             cloud.start(*_TOPOLOGY, *(f"--set={each}" for each in settings))
+            if release >= (0, 4):
+                # After two minutes, these warnings would be mailed to the administrators.
+                for subject in ("coordinators", "copies"):
+                    cloud.run("doctor", f"--accept={subject}")
             expected = fill(cloud, release)
-            expected["data"] = survey(cloud, release, expected["logins"])
+            parts = ["expected.json", "example.toml", "data", "backup"]
+            if release >= (0, 4):
+                _plan_backups(cloud, directory)
+            expected["data"] = survey(cloud, release, expected)
             cloud.run("backup", str(directory / "backup"))
-            assert expected["data"] == survey(cloud, release, expected["logins"])
+            if release >= (0, 4):
+                cloud.run("backup", "encrypted", "--key-file=recovery-key.txt")
+                parts += ["encrypted", "recovery-key.txt"]
+            changed = list(differences(expected["data"], survey(cloud, release, expected)))
+            assert not changed, "\n".join(["the data is still changing:", *changed])
             expected["time"] = cloud.now()
             cloud.run("down")
         (directory / "expected.json").write_text(json.dumps(expected, indent=1, ensure_ascii=False))
         RELEASES.mkdir(exist_ok=True)
         with tarfile.open(RELEASES / f"{version}.tar.xz", "w:xz", preset=9) as target:
-            for part in ("expected.json", "example.toml", "data", "backup"):
+            for part in parts:
                 target.add(directory / part, part, filter=_without_details)
+
+
+def _plan_backups(cloud, directory):
+    """Store a plan with the recovery key. It is paused, because its target is not in the archive."""
+    cloud.run("backup-plan", "set", str(directory / "planned"), "--key-file=recovery-key.txt")
+
+    def is_done():
+        status = json.loads(cloud.run("backup-plan", "show", "--json"))
+        return status["check"] and not status["running"]
+
+    wait_until(is_done, "the first backup is not made", PATIENCE_S)
+    cloud.run("backup-plan", "pause")
 
 
 def _without_details(member):
@@ -80,7 +106,7 @@ def fill(cloud, release):
     for number, text in enumerate(("first", "Grüße 👋 <b>", "two\nlines")):
         users[number].post_chat(text, token_hex(16))
     cloud.run_all("user disable carol")
-    _fill_files(alice, bob)
+    _fill_files(release, alice, bob)
     _fill_mail(cloud, release, alice, bob)
     result = {"logins": {user.name: {"cookies": user.cookies} for user in (alice, bob)}}
     if release >= (0, 3):
@@ -96,6 +122,8 @@ def fill(cloud, release):
         _fill_folders(cloud, alice, password)
         bob.log_in(password_of("bob"))  # The new rights have ended the session.
         result["second_factors"] = _add_second_factors(bob)
+    if release >= (0, 4):
+        result |= fill_teams(cloud, result["logins"])
 
     def is_queue_idle():
         items = json.loads(cloud.run_all("mail queue --json")[0])["queue"]
@@ -132,13 +160,15 @@ def _create_folder(user, parent, name):
     return _listed(user, parent, name)["id"]
 
 
-def _fill_files(alice, bob):
+def _fill_files(release, alice, bob):
+    # The archive cannot compress an encrypted backup. Release 0.4 stores several chunks as 0.3 does.
+    run_bytes = 9000 if release < (0, 4) else 90
     work = _create_folder(alice, ROOT, "Work")
     year = _create_folder(alice, work, "2026 \u2013 Pläne")
     old = _create_folder(alice, ROOT, "Old")
     _create_folder(alice, ROOT, "Empty")
     for folder, name, content in (
-        (ROOT, "large.bin", b"".join(bytes([number]) * 9000 for number in range(256))),
+        (ROOT, "large.bin", b"".join(bytes([number]) * run_bytes for number in range(256))),
         (ROOT, "empty", b""),
         (ROOT, "Grüße & 100% more;.txt", b"Hello"),
         (ROOT, "Re\u0301sume\u0301 東京.txt", b"decomposed"),
@@ -183,7 +213,8 @@ def _write(user, path, **fields):
 
 
 def _fill_mail(cloud, release, alice, bob):
-    cloud.deliver("alice", _message("Photos", "Come to the garden party.", bytes(range(256)) * 400))
+    # Just too large for the row of its message.
+    cloud.deliver("alice", _message("Photos", "Come to the garden party.", bytes(range(256)) * 200))
     cloud.deliver("alice", _message("Grüße", "Grüße aus 東京. Встреча в парке: a garden."))
     # More than one step of a conversion moves.
     for number in range(23):

@@ -3,7 +3,6 @@
 The release that has stored the data and the present code must give the same answers.
 """
 
-import hashlib
 import json
 import re
 from html import unescape
@@ -11,7 +10,8 @@ from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
 from penncloud.services.files.entries import ROOT
-from tests.compatibility.cloud import App
+from tests.compatibility.api_survey import survey_api
+from tests.compatibility.cloud import App, digest
 from tests.waiting import PATIENCE_S, wait_until
 
 SEARCHES = (
@@ -25,10 +25,12 @@ _PROPERTIES = b"""<propfind xmlns="DAV:" xmlns:o="http://owncloud.org/ns" xmlns:
 <prop><getetag/><getcontentlength/><getlastmodified/><o:fileid/><o:favorite/><o:size/><o:owner-id/>
 <o:permissions/><o:checksums/><colour xmlns="urn:example"/><n:trashbin-filename/>
 <n:trashbin-original-location/><n:trashbin-deletion-time/></prop></propfind>"""
+# Release 0.3 has no full names, and shows usernames in these fields of a share.
+_FULL_NAMES = {"displayname_owner", "displayname_file_owner", "share_with_displayname"}
 
 
-def survey(cloud, release, logins):
-    """Return the data of the kinds that a release has. `logins` has sessions and passwords by user."""
+def survey(cloud, release, secrets):
+    """Return the data of the kinds that a release has. `secrets` is what `fill` has returned."""
     lines = ["user list", "mail queue --json"]
     if release >= (0, 3):
         lines += ["group list", "alias list", "user quota alice", "user quota bob", "mail dns"]
@@ -41,7 +43,7 @@ def survey(cloud, release, logins):
         found["user list"] = {
             line.split()[0]: "disabled" in line for line in found["user list"].splitlines()[1:]
         }
-    for name, login in logins.items():
+    for name, login in secrets["logins"].items():
         user = cloud.user(name, login["cookies"])
         found[name] = {
             "files": _files(user, ROOT),
@@ -59,11 +61,23 @@ def survey(cloud, release, logins):
                 "shares": _shares(cloud, app),
             }
     found["chat"] = _chat(user)
+    if release >= (0, 4):
+        found["api"] = survey_api(cloud, secrets)
     return found
 
 
-def digest(content):
-    return f"{len(content)} bytes {hashlib.sha256(content).hexdigest()[:16]}"
+def differences(old, new, path=""):
+    """Yield where `new` lacks or changes something. Objects with "id" or of the API may get more keys."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        may_grow = "id" in old or path.startswith(" > api")
+        for key in old.keys() if may_grow else old.keys() | new.keys():
+            if key not in _FULL_NAMES:
+                yield from differences(old.get(key), new.get(key), f"{path} > {key}")
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for index, pair in enumerate(zip(old, new, strict=True)):
+            yield from differences(*pair, f"{path} > {index}")
+    elif old != new:
+        yield f"{path}: {old!r} is now {new!r}"
 
 
 def _files(user, folder):
@@ -119,6 +133,8 @@ def _folders(cloud, name, password):
     with cloud.imap(name, password) as client:
         found = {"subscribed": [line.decode() for line in client.lsub()[1]]}
         for line in client.list()[1]:
+            if rb"\Noselect" in line:  # It only contains the mailboxes of groups.
+                continue
             folder = line.decode().partition(' "/" ')[2]
             status = client.status(folder, "(MESSAGES UNSEEN UIDNEXT UIDVALIDITY)")[1][0].decode()
             client.select(folder, readonly=True)

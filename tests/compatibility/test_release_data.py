@@ -14,35 +14,23 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import read_file
 from penncloud.platform.toml_files import warn
 from penncloud.taps._options import role_options
-from tests.compatibility.cloud import App, Cloud, password_of
+from tests.compatibility.cloud import Api, App, Cloud, digest, password_of
 from tests.compatibility.make_release_data import RELEASES, post_form
-from tests.compatibility.survey import digest, messages, survey
+from tests.compatibility.survey import differences, messages, survey
+from tests.compatibility.team_data import example_mail
 from tests.processes.user import RequestFailed
 from tests.waiting import PATIENCE_S, wait_until
-
-# Release 0.3 has no full names, and shows usernames in these fields of a share.
-_FULL_NAMES = {"displayname_owner", "displayname_file_owner", "share_with_displayname"}
-
-
-def differences(old, new, path=""):
-    """Yield where `new` lacks or changes something. Only JSON objects with "id" may get more keys."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        for key in old.keys() if "id" in old else old.keys() | new.keys():
-            if key not in _FULL_NAMES:
-                yield from differences(old.get(key), new.get(key), f"{path} > {key}")
-    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for index, pair in enumerate(zip(old, new, strict=True)):
-            yield from differences(*pair, f"{path} > {index}")
-    elif old != new:
-        yield f"{path}: {old!r} is now {new!r}"
 
 
 def without_renewed(data):
     """Remove what a restore changes, so that apps read folders again: UIDVALIDITY and ETags of folders."""
-    return json.loads(re.sub(r'UIDVALIDITY \d+|(?<=[0-9a-f]{24})-\d+(?=\\")', "", json.dumps(data)))
+    renewed = r'UIDVALIDITY \d+|(?<=[0-9a-f]{24}|[0-9a-f]{20}team)-\d+(?=\\")'
+    return json.loads(re.sub(renewed, "", json.dumps(data)))
 
 
 class ReleaseMixin:
+    restored = ("backup",)
+
     def setUp(self):
         self.directory = Path(self.mktemp()).absolute()
         shutil.unpack_archive(RELEASES / "{}.{}.tar.xz".format(*self.release), self.directory)
@@ -65,9 +53,8 @@ class ReleaseMixin:
         self.check_data()
         # This also makes the data differ from the backup.
         self.check_changes()
-        backup = str(self.directory / "backup")
-        self.assertIn(": ok", self.cloud.run("backup", backup, "--verify=all"))
-        self.cloud.run("restore", backup, "--replace", "--stop-frontends")
+        self.assertIn(": ok", self.cloud.run("backup", "backup", "--verify=all"))
+        self.cloud.run("restore", *self.restored, "--replace", "--stop-frontends")
         wait_until(self.is_serving, "the frontend is not restarted", PATIENCE_S)
         self.check_data(is_restored=True)
         self.check_changes()
@@ -88,7 +75,7 @@ class ReleaseMixin:
             self.assertEqual(balancer["lb"]["trusted_proxies"], ["192.0.2.7"])
 
     def check_data(self, is_restored=False):
-        found = survey(self.cloud, self.release, self.expected["logins"])
+        found = survey(self.cloud, self.release, self.expected)
         pair = (self.expected["data"], found)
         if changed := sorted(differences(*(map(without_renewed, pair) if is_restored else pair))):
             self.fail("\n".join(changed))
@@ -112,30 +99,7 @@ class ReleaseMixin:
         self.assertEqual(len(messages(alice, "/mail/search?q=from:zoe+subject:photos")), 1)
 
 
-class Release01Tests(ReleaseMixin, SynchronousTestCase):
-    release = (0, 1)
-
-
-class Release02Tests(ReleaseMixin, SynchronousTestCase):
-    release = (0, 2)
-
-
-class Release03Tests(ReleaseMixin, SynchronousTestCase):
-    release = (0, 3)
-
-    def setUp(self):
-        """Correct the answers of 0.3 that later releases have changed on purpose."""
-        super().setUp()
-        text = json.dumps(self.expected).replace(" 1-Feb", "01-Feb")
-        self.expected = json.loads(text)
-        for name in self.expected["logins"]:
-            for href, properties in self.expected["data"][name]["dav"].items():
-                properties.setdefault("owner-id", "alice" if "/files/" in href else name)
-                properties["permissions"] = properties["permissions"].replace("M", "")
-                # Each user has favourites of their own.
-                if "/files/" in href and (name == "bob" or "favorite" not in properties):
-                    properties["favorite"] = "0"
-
+class Since03Mixin(ReleaseMixin):
     def check_changes(self):
         super().check_changes()
         self.check_second_factors()
@@ -167,3 +131,58 @@ class Release03Tests(ReleaseMixin, SynchronousTestCase):
             post_form(alice, "/file/trash/restore", {"id": one})
         self.assertEqual(alice.download("deleted.txt"), b"deleted")
         self.assertEqual(alice.download("Old/inside.txt"), b"in a deleted folder")
+
+
+class Release01Tests(ReleaseMixin, SynchronousTestCase):
+    release = (0, 1)
+
+
+class Release02Tests(ReleaseMixin, SynchronousTestCase):
+    release = (0, 2)
+
+
+class Release03Tests(Since03Mixin, SynchronousTestCase):
+    release = (0, 3)
+
+    def setUp(self):
+        """Correct the answers of 0.3 that later releases have changed on purpose."""
+        super().setUp()
+        text = json.dumps(self.expected).replace(" 1-Feb", "01-Feb")
+        self.expected = json.loads(text)
+        for name in self.expected["logins"]:
+            for href, properties in self.expected["data"][name]["dav"].items():
+                properties.setdefault("owner-id", "alice" if "/files/" in href else name)
+                properties["permissions"] = properties["permissions"].replace("M", "")
+                # Each user has favourites of their own.
+                if "/files/" in href and (name == "bob" or "favorite" not in properties):
+                    properties["favorite"] = "0"
+
+
+class Release04Tests(Since03Mixin, SynchronousTestCase):
+    release = (0, 4)
+    restored = ("encrypted", "--key-file=recovery-key.txt")
+
+    def check_changes(self):
+        super().check_changes()
+        self.check_secrets()
+        self.check_mail_rules()
+
+    def check_secrets(self):
+        self.cloud.post_to_webhook(self.expected["webhook"], "new")
+        script = Api(self.cloud, self.expected["narrow token"])
+        newest = script.get("/chat/channels/garden/messages")["messages"][-1]
+        self.assertEqual((newest["shown_as"], newest["text"]), ("Sensor", "new"))
+        with self.assertRaisesRegex(AssertionError, "insufficient_scope"):
+            script.get("/calendars")
+        visitor = self.cloud.user("gus")
+        self.assertNotIn(b'name="again"', visitor.request("GET", "/signup").body)
+        self.assertIn(b'name="again"', visitor.get(self.expected["invitation"]))
+
+    def check_mail_rules(self):
+        """The spam filter recognizes what it has learned, and other mail is forwarded."""
+        dave = Api(self.cloud, self.expected["tokens"]["dave"])
+        for is_junk in (True, False):
+            self.cloud.deliver("dave", example_mail(99, is_junk))
+        for owner, folder, start in (("dave", "junk", "Claim"), ("lab", "inbox", "Here")):
+            found = dave.get(f"/mail/mailboxes/{owner}/folders/{folder}/messages")["messages"]
+            self.assertRegex(found[0]["snippet"], f"^{start}.* 99$")

@@ -77,9 +77,9 @@ class LeavingTests(SynchronousTestCase):
         cluster.penncloud(*delete)
 
     def test_data_of_old_releases(self):
-        for release in ("0.1", "0.2", "0.3"):
+        for release in sorted(RELEASES.iterdir()):
             directory = Path(self.mktemp()).absolute()
-            shutil.unpack_archive(RELEASES / f"{release}.tar.xz", directory)
+            shutil.unpack_archive(release, directory)
             made = json.loads((directory / "expected.json").read_text())["time"]
             with Cloud(directory, now=made + 60) as cloud:
                 cloud.start("--single", "--tls=off")
