@@ -1,7 +1,7 @@
 """Upgrade from the previous release, machine by machine, while the cloud is in use.
 
 `penncloud-0.3.0.tar.xz` is the code of that release, which runs with the present dependencies. Replace it
-after each release:
+as docs/developing/releasing.md says:
 
     git archive 66ecd9a6 penncloud static twisted ':!static/vendor' |
         xz -9e >tests/processes/penncloud-0.3.0.tar.xz
