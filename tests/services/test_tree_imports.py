@@ -9,10 +9,12 @@ import lzma
 import os
 import random
 import shutil
+import sys
 import tracemalloc
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import lz4.block
 import lz4.frame
@@ -21,7 +23,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from penncloud.services.base.compression import decompress
-from penncloud.services.base.sources import Skipped
+from penncloud.services.base.sources import Skipped, Unreadable
 from penncloud.services.mail import folders
 from penncloud.services.mail.imports.files import MailFiles
 from tests.services.mail_files import (
@@ -337,6 +339,13 @@ class ArchiveTests(FilesTestCase):
         os.write(writer, mbox(1, 2))
         os.close(writer)
         self.assertEqual(await self.import_path(Path(f"/dev/fd/{reader}")), (2, 0, 0))
+
+    def test_without_lz4_the_message_names_the_package(self) -> None:
+        files = [COMPRESSORS[name](b"text") for name in ("lz4", "dovecot")]
+        missing = patch.dict(sys.modules, {"lz4.frame": None, "lz4.block": None})
+        for data in files:
+            with missing, self.assertRaisesRegex(Unreadable, "pip install lz4"):
+                list(decompress(iter([data])))
 
     def test_decompression_takes_bounded_memory(self) -> None:
         size = 40_000_000

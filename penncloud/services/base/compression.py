@@ -11,6 +11,7 @@ import lzma
 import re
 import zlib
 from collections.abc import Callable, Iterator, Mapping
+from importlib import import_module
 from itertools import chain
 from typing import Any, Final
 
@@ -104,16 +105,17 @@ class _Zstd:
         return bytes(output)
 
 
-def _lz4_frame() -> Any:
-    from lz4.frame import LZ4FrameDecompressor
-
-    return LZ4FrameDecompressor()
+def _lz4(module: str) -> Any:
+    """Return a module of lz4, which is not installed where it would need a compiler."""
+    try:
+        return import_module(f"lz4.{module}")
+    except ModuleNotFoundError as error:
+        raise Unreadable("reading LZ4 needs another package: pip install lz4") from error
 
 
 def _dovecot_lz4(pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Decompress Dovecot's own format: a header, then blocks that each follow their size."""
-    from lz4 import block
-
+    block = _lz4("block")
     data, at = b"", len(_DOVECOT_LZ4) + 4
     for piece in pieces:
         data += piece
@@ -138,5 +140,5 @@ _FORMATS: Final[Mapping[bytes, Callable[[], Any]]] = {
     rb"BZh[1-9](1AY&SY|\x17rE8P)": bz2.BZ2Decompressor,
     rb"\xfd7zXZ\0": lambda: lzma.LZMADecompressor(memlimit=_MAX_XZ_MEMORY_BYTES),
     rb"\x28\xb5\x2f\xfd|[P-_]\*M\x18": _Zstd,
-    rb"\x04\x22M\x18": _lz4_frame,
+    rb"\x04\x22M\x18": lambda: _lz4("frame").LZ4FrameDecompressor(),
 }

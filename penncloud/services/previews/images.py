@@ -8,6 +8,7 @@ This code runs only in `render_child`, because files can exploit errors in the l
 from __future__ import annotations
 
 import copy
+import sys
 from collections.abc import Callable
 from io import BytesIO
 from typing import Any, Final
@@ -69,10 +70,14 @@ def load_renderer(
 
         return lambda content: _render_page(_open_pdf(pypdfium2, content), kind != "picture")
     if head[4:8] == b"ftyp":
-        import pi_heif
+        # Two builds of one library. The smaller one has no wheels for later versions of Python.
+        if sys.version_info < (3, 15):
+            import pi_heif as heif
+        else:
+            import pillow_heif as heif
 
-        pi_heif.register_heif_opener()
-        pi_heif.options.DECODE_THREADS = 0  # no threads, also not for the tiles of a large photo
+        heif.register_heif_opener()
+        heif.options.DECODE_THREADS = 0  # no threads, also not for the tiles of a large photo
     return lambda content: _render_image(content, kind, allow_more_time)
 
 

@@ -8,8 +8,8 @@ from array import array
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-import lz4.block
 import msgspec
+import zstandard
 from attrs import frozen
 
 from penncloud.services.base.addresses import comparable
@@ -126,7 +126,7 @@ class Learned:
         if cell is not None:
             stored = msgspec.msgpack.decode(cell.value, type=_StoredModel)
             weights, odds = (
-                array("b", lz4.block.decompress(x)) for x in (stored.weights, stored.odds)
+                array("b", zstandard.decompress(x)) for x in (stored.weights, stored.odds)
             )
             model = Model(stored.junk, stored.good, stored.unit, weights, odds)
         return Knowledge(model, written.value if written else b"")
@@ -139,7 +139,7 @@ class Learned:
 
     async def set_model(self, model: Model) -> None:
         weights, odds = (
-            lz4.block.compress(array("b", x).tobytes()) for x in (model.weights, model.odds)
+            zstandard.compress(array("b", x).tobytes()) for x in (model.weights, model.odds)
         )
         stored = _StoredModel(model.junk, model.good, model.unit, weights, odds)
         await self._table.put(self._row, _MODEL, msgspec.msgpack.encode(stored))
