@@ -40,6 +40,9 @@ _PR_SET_PDEATHSIG: Final = 1
 def main() -> None:
     kind, path = sys.argv[1:]
     _limit_resources()
+    if sys.version_info >= (3, 15):
+        # Lazy imports would happen when files can no longer be opened.
+        sys.set_lazy_imports_filter(lambda *_: False)
     content = sys.stdin.buffer.read()
     render: Callable[[bytes], bytes]
     codes: dict[type[Exception], int] = {MemoryError: TOO_LARGE}
