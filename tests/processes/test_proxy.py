@@ -56,9 +56,10 @@ class ProxyTests(SynchronousTestCase):
         reader = User(self.cluster.url, "alice", dict(alice.cookies), alice.csrf)
         results: Counter[str] = Counter()
         stop = threading.Event()
+        pause_s = 0.0
 
         def read() -> None:
-            while not stop.is_set():
+            while not stop.wait(pause_s):
                 try:
                     reader.get("/account")
                     results["succeeded"] += 1
@@ -73,6 +74,7 @@ class ProxyTests(SynchronousTestCase):
             frontend = f"http-{1 + number % 2}"
             pid = self.cluster.pid(frontend)
             goal = results["succeeded"] + 5
+            pause_s = 0.0
             with alice.open("GET", "/events?topics=chat&since=") as events:
                 self.assertEqual((events.status, len(events.read(1))), (200, 1))
                 self.cluster.kill(frontend)
@@ -83,6 +85,7 @@ class ProxyTests(SynchronousTestCase):
                 "requests fail",
                 PATIENCE_S,
             )
+            pause_s = 0.05  # The starting workers need the processor.
             wait_until(
                 lambda frontend=frontend, pid=pid: self.is_restarted(frontend, pid),  # type: ignore[misc]
                 f"{frontend} was not restarted",

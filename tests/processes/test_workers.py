@@ -16,13 +16,14 @@ from urllib.parse import urlsplit
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.entries import ROOT
+from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
 _CLIENTS: Final = 12
 # Pause between requests of a client, so that starting workers get processor time.
-_PAUSE_S: Final = 0.03
+_PAUSE_S: Final = 0.03 if IS_LONG else 0.1
 _PASSWORD: Final = "correct horse battery"
 
 

@@ -6,6 +6,7 @@ import atexit
 import functools
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 from http.client import HTTPConnection
@@ -87,7 +88,7 @@ class RspamdServer:
         if os.geteuid() == 0:
             command.append("--insecure")  # It keeps running as root.
         self._process = subprocess.Popen(
-            command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, process_group=0
         )
         wait_until(self._answers, self._log, PATIENCE_S)
 
@@ -108,6 +109,6 @@ class RspamdServer:
         return log.read_text() if log.exists() else "rspamd did not start"
 
     def stop(self) -> None:
-        self._process.terminate()
+        os.killpg(self._process.pid, signal.SIGKILL)  # After SIGTERM, it waits for some seconds.
         self._process.wait(PATIENCE_S)
-        shutil.rmtree(self._directory)
+        shutil.rmtree(self._directory, ignore_errors=True)
