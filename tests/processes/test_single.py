@@ -152,15 +152,18 @@ class SingleTests(SynchronousTestCase):
         cluster.penncloud("kv", "put", "row", "col", "value")
         cluster.stop()
         command = [sys.executable, "-m", "twisted", "penncloud-single"]
-        process = subprocess.Popen(
-            [*command, f"--data={cluster.layout.root}"],
-            env=program_environment(),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-        )
+        # Not a pipe: the cloud would stop when it is full.
+        log = cluster.layout.root / "twistd.out"
+        with log.open("wb") as output:
+            process = subprocess.Popen(
+                [*command, f"--data={cluster.layout.root}"],
+                env=program_environment(),
+                stdout=output,
+                stderr=subprocess.STDOUT,
+            )
         self.addCleanup(process.kill)
         wait_until(lambda: cluster.document.agent.pid == process.pid, "not started", PATIENCE_S)
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
         os.kill(process.pid, signal.SIGTERM)
-        output, _ = process.communicate(timeout=PATIENCE_S)
-        self.assertNotIn(b"Traceback", output)
+        process.wait(PATIENCE_S)
+        self.assertNotIn(b"Traceback", log.read_bytes())

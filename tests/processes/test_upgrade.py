@@ -26,6 +26,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
+from tests.long import IS_LONG
 from tests.processes.cluster import ROOT, RunningCluster, free_ports
 from tests.processes.role_process import start_role
 from tests.processes.user import RequestFailed, User
@@ -37,6 +38,8 @@ STORE = ("coordinator", "storage")
 # Roles of each machine. They have the loopback addresses 127.0.0.1, 127.0.0.2 ...
 MACHINES = (STORE, (*STORE, "http", "smtp", "lb"), (*STORE, "imap"))
 ATTEMPT_S = 5.0
+# Between two rounds of requests.
+PAUSE_S = 0 if IS_LONG else 0.3
 
 _Result = TypeVar("_Result")
 
@@ -113,7 +116,7 @@ class Load:
         self._running.result()
 
     def _run(self) -> None:
-        while not self._is_stopped.is_set():
+        while not self._is_stopped.wait(PAUSE_S):
             text = str(self.confirmed)
             steps = (
                 partial(self._alice.post_chat, text, os.urandom(16).hex()),
