@@ -106,6 +106,7 @@ def _route_lazily(app: Any, url: str, **options: Any) -> Callable[[Any], None]:
         if not isinstance(app._endpoints, _LazyEndpoints):
             app._endpoints = _LazyEndpoints()
         endpoint = options["endpoint"]
+        app._endpoints.pop(endpoint, None)  # As in Klein, the latest function wins.
         app._endpoints.waiting[endpoint] = url, options, function
         if endpoint not in _RULES:
             _RULES[endpoint] = Rule(url, **options)
