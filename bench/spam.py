@@ -29,7 +29,8 @@ from typing import NamedTuple
 
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.services.mail.junk.model import Example, Model, Slots, Training, slots_of
-from penncloud.services.mail.junk.tokens import tokens_of
+from penncloud.services.mail.junk.tokens import digest_of, tokens_of
+from penncloud.services.mail.summary import HEAD_BYTES
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
 
@@ -94,7 +95,9 @@ def _slots(mail: Mail) -> Slots:
 
 
 def _train(mails: Sequence[Mail]) -> Model:
-    training = Training([Example(each.is_junk, _slots(each)) for each in mails])
+    # As in a mailbox: each message once, in the order of the digests.
+    unique = sorted({digest_of(each.read()[:HEAD_BYTES]): each for each in mails}.items())
+    training = Training([Example(each.is_junk, _slots(each)) for _, each in unique])
     for _ in training.steps():
         pass
     return training.model

@@ -2,8 +2,8 @@
 
 It is a linear support vector machine on hashed tokens, each scaled by how much more often it occurs in one
 kind of mail than in the other. The average odds of the most telling tokens, as in a Bayesian filter, are a
-second opinion. Training always begins anew with all examples, so their order does not matter, and an example
-that is removed leaves no trace.
+second opinion. Training always begins anew with all examples, so an example that is removed leaves no trace.
+It stops near the optimum, so the order of the examples changes scores a little.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ _MIN_ODDS: Final = 1.95
 _ODDS_SMOOTHING: Final = 0.1
 _ODDS_SHARE: Final = 0.15
 _SOFTNESS: Final = 0.05  # 1/2C of the squared hinge loss
-_ROUNDS: Final = (5, 12)  # at most, in the first and the second pass
-_TOLERANCE: Final = 0.1
+_ROUNDS: Final = (20, 30)  # at most, in the first and the second pass
+_TOLERANCE: Final = 0.03
 # Examples that score this well are left out until the others have settled.
 _SAFE_SCORE: Final = 1.2
 _SLOTS_PER_STEP: Final = 500
