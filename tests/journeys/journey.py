@@ -52,19 +52,19 @@ class Journey(SynchronousTestCase):
         self.addCleanup(visitor.check)
         return visitor
 
-    def new_user(self, name: str, at: str = "") -> Visitor:
+    def new_user(self, name: str, at: str = "", *, at_home: bool = False) -> Visitor:
         """Return a visitor with a new account.
 
         `name` must not be used by other tests, because they share the cluster. `at` is the URL of a
-        frontend instead of the load balancer.
+        frontend instead of the load balancer. Unless it is `at_home`, the browser shows an empty page.
         """
         visitor = self.new_visitor(name)
         user = User(urljoin(at or self.cluster.url, "/"), name, timeout_s=PATIENCE_S)
         user.sign_up(PASSWORD)
-        self._open_start_page(visitor, user)
+        self._open_start_page(visitor, user, at_home=at_home)
         return visitor
 
-    def _open_start_page(self, visitor: Visitor, user: User) -> None:
+    def _open_start_page(self, visitor: Visitor, user: User, *, at_home: bool) -> None:
         """Give the browser the session of `user`. That is much cheaper than filling in the forms."""
         visitor.context.add_cookies(
             [
@@ -72,7 +72,7 @@ class Journey(SynchronousTestCase):
                 for name, value in user.cookies.items()
             ]
         )
-        visitor.page.goto(user.url)
+        visitor.page.goto(urljoin(user.url, "/" if at_home else "/healthz"))
 
     def sign_up(self, visitor: Visitor, name: str) -> None:
         """Create an account, starting at the login page."""
@@ -83,12 +83,12 @@ class Journey(SynchronousTestCase):
         visitor.page.get_by_role("button", name="Sign up").click()
         expect(visitor.page.get_by_role("heading", name=f"Hello, {name}")).to_be_visible()
 
-    def administrator(self) -> Visitor:
+    def administrator(self, *, at_home: bool = False) -> Visitor:
         """Return the administrator, logged in."""
         visitor = self.new_visitor("admin")
         user = User(self.cluster.url, "admin", timeout_s=PATIENCE_S)
         user.log_in(ADMIN_PASSWORD)
-        self._open_start_page(visitor, user)
+        self._open_start_page(visitor, user, at_home=at_home)
         return visitor
 
     def log_in(self, visitor: Visitor, name: str, password: str, at: str = "") -> None:

@@ -22,7 +22,7 @@ class ServersJourney(Journey):
 
     def test_servers_are_shown_and_a_storage_server_is_stopped_and_started(self) -> None:
         """The console works while a storage server with the administrator's own account is stopped."""
-        admin = self.administrator()
+        admin = self.administrator(at_home=True)
         page = admin.page
         page.get_by_role("link", name="Admin").first.click()
         for server in ("lb-1", "http-1", "http-2", "smtp-1", "coordinator-1", "storage-3"):
@@ -177,7 +177,7 @@ class AdminJourney(Journey):
 
     def test_other_users_have_no_access(self) -> None:
         """Other users see no link, and get status 403 for all pages of the console."""
-        visitor = self.new_user("gast")
+        visitor = self.new_user("gast", at_home=True)
         expect(visitor.page.get_by_role("link", name="Admin")).to_have_count(0)
         with visitor.ignoring("403"):
             for path in ("", "/tablets", "/cells", "/audit", "/servers/lb-1/stop"):

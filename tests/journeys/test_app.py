@@ -34,7 +34,7 @@ class AppJourney(Journey):
     service_workers = "allow"
 
     def test_sharing_outlasts_a_login_and_nothing_outlasts_a_logout(self) -> None:
-        uma = self.new_user("uma-app")
+        uma = self.new_user("uma-app", at_home=True)
         page = uma.page
         wait_for(page, lambda: page.evaluate("!!navigator.serviceWorker.controller"), "the worker")
         self.share(page, "", "private.txt")

@@ -22,7 +22,7 @@ _FITS = """() => [...document.querySelectorAll(".bar > :not([popover]), .apps a"
 
 class SearchJourney(Journey):
     def test_find_a_message_with_the_keyboard(self) -> None:
-        sabine = self.new_user("sabine.seeks")
+        sabine = self.new_user("sabine.seeks", at_home=True)
         page = sabine.page
         form = {"text": "The Zürich quokka is back", "id": "quokka-1"}
         form["csrf"] = page.locator("meta[name=csrf]").get_attribute("content") or ""
@@ -60,7 +60,7 @@ class SearchJourney(Journey):
 
     @long_test  # The job begins ten seconds after the upload.
     def test_find_a_document_by_its_words(self) -> None:
-        dora = self.new_user("dora.documents")
+        dora = self.new_user("dora.documents", at_home=True)
         page = dora.page
         headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content") or ""}
         address = self.origin(dora) + "/file/content?folder=root&name=report.pdf"
