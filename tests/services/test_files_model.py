@@ -23,6 +23,7 @@ from penncloud.services.files.file_tree import Item
 from penncloud.services.files.tree import Tree
 from penncloud.services.files.versions import all_versions
 from tests.harness.clouds import cloud_on
+from tests.long import IS_LONG
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
 
@@ -250,7 +251,7 @@ class OneClientTests(SynchronousTestCase):
 
 
 class TwoClientsTests(SynchronousTestCase):
-    @settings(max_examples=300, deadline=None)
+    @settings(max_examples=300 if IS_LONG else 100, deadline=None)
     @given(
         st.lists(changes(), max_size=5),
         changes(),

@@ -30,6 +30,7 @@ def children(pid: int) -> list[int]:
 
 
 class SimulateTests(SynchronousTestCase):
+    @long_test
     def test_clean(self) -> None:
         code, out, _ = simulate(
             "--scenario", "no-faults", "--seeds", "2", "--jobs", "1", "--until", "1"
@@ -49,6 +50,7 @@ class SimulateTests(SynchronousTestCase):
         self.assertIn("scripts/simulate --scenario storage --from 4 --faults", out)
         self.assertIn("--break answer-when-durable --trace", out)
 
+    @long_test
     def test_killed(self) -> None:
         """Worker processes exit when the command is killed."""
         command = [sys.executable, "-um", "tests.harness.simulation", "--minutes=5", "--jobs=1"]

@@ -116,6 +116,7 @@ class SplitsUnderLoadTests(SynchronousTestCase):
         self.assertGreater(len(self.router[0]), 3)
         self.assertEqual(self.router, [self.router[0]] * 3)
 
+    @long_test
     def test_while_servers_die(self) -> None:
         """No confirmed append is lost."""
         for seed in (2,):

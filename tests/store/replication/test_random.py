@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.replication.state import Options
 from tests.harness.mutants import mutant
+from tests.long import IS_LONG
 from tests.store.replication.checker import Violation
 from tests.store.replication.simulation import Simulation
 
@@ -33,7 +34,7 @@ class PropertyTests(SynchronousTestCase):
     def test_guarantees_hold(self) -> None:
         """No guarantee is violated, and there were enough faults of each kind."""
         seen: Counter[str] = Counter()
-        for seed in range(60):
+        for seed in range(60 if IS_LONG else 32):
             seen += run(seed, 20.0).counts
         self.assertGreater(seen["writes"], 3000)
         self.assertGreater(seen["reads"], 2000)
@@ -74,7 +75,7 @@ class PropertyTests(SynchronousTestCase):
     def test_abort(self) -> None:
         """With fewer than `min_members` members, writes are refused and never committed."""
         aborted = 0
-        for seed in range(40):
+        for seed in range(40 if IS_LONG else 15):
             simulation = Simulation(
                 seed, options=Options(min_members=2, stuck_s=2.0), focus="crash cut start mend"
             )
