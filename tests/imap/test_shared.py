@@ -159,6 +159,17 @@ class MessageTests(SharedCase):
         self.assertIn("$answered-by-bob", kept[-2])
         self.assertNotIn("$answered", (await self.bob.command("STORE 1 -FLAGS (\\Answered)"))[-2])
 
+    async def test_names_of_members_cannot_be_brought_from_another_mailbox(self):
+        await self.bob.command(append("INBOX", flags="$sent-by-carol $answered-by-carol $Later"))
+        await self.bob.command("SELECT INBOX")
+        await self.bob.command(f"COPY 1 {INBOX}")
+        await self.bob.command(f"MOVE 1 {INBOX}")
+        await self.bob.command(f"SELECT {INBOX}")
+        self.assertEqual(
+            (await self.bob.command("FETCH 2:3 FLAGS"))[:-1],
+            [f"* {number} FETCH (FLAGS ($Later \\Recent))" for number in (2, 3)],
+        )
+
     async def test_readers_only_read(self):
         carol = await self.world.client("carol")
         await carol.command(append("INBOX"))

@@ -19,6 +19,7 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.mailbox import ENTRIES_PER_MUTATION, Mailbox
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
+from penncloud.services.mail.teamwork import without_names
 
 
 class MailFolder(NamedTuple):
@@ -96,7 +97,7 @@ class Exchange:
                 stored,
                 summary=evolve(stored.summary, is_external=entry.is_external),
                 return_path=entry.return_path,
-                flags=known.flags,
+                flags=without_names(known.flags),
                 date=entry.date,
             )
             if move is not None:

@@ -1,7 +1,8 @@
 """Who has sent and answered the messages in the mailbox of a group, and the one copy in its folder Sent.
 
 The names of members are keywords of the messages, such as `$answered-by-ada`. So they are moved, copied,
-exported and reported to mail programs like all flags. Mail programs cannot set or remove them there.
+exported and reported to mail programs like all flags. Mail programs cannot set or remove them there,
+and they do not follow a message to another mailbox.
 """
 
 from __future__ import annotations
@@ -35,10 +36,14 @@ def members_in(flags: Set[str], prefix: str) -> list[str]:
 
 def changed_by_member(old: frozenset[str], new: frozenset[str], user: str) -> frozenset[str]:
     """Return the flags of a message after a member has changed them from `old` to `new`."""
-    flags = (new - _names(new)) | _names(old)
+    flags = without_names(new) | _names(old)
     if ANSWERED not in flags:
         return frozenset(each for each in flags if not each.startswith(ANSWERED_BY))
     return flags if ANSWERED in old else _answered(flags, user)
+
+
+def without_names(flags: frozenset[str]) -> frozenset[str]:
+    return flags - _names(flags)
 
 
 def _names(flags: frozenset[str]) -> frozenset[str]:
@@ -72,7 +77,7 @@ async def add_from_program(mailbox: Mailbox, folder_id: str, new_entry: NewEntry
 
     Its copy of a sent message takes the place of ours, which lacks the field Bcc.
     """
-    flags = new_entry.flags - _names(new_entry.flags)
+    flags = without_names(new_entry.flags)
     if folder_id == SENT:
         ours = await _copy_in_sent(mailbox, new_entry.summary, "sent")
         if ours is not None:
