@@ -28,3 +28,13 @@ class CalendarFileTests(CommandCase):
         self.assertRaises(ConfigurationError, self.run_command, "calendar", "delete", "ada", "lab")
         self.run_command("calendar", "delete", "ada", "lab", "--yes")
         self.assertNotIn("Lab", self.run_command("calendar", "list", "ada"))
+
+    def test_line_breaks_of_office_programs_separate_words(self):
+        self.successResultOf(self.world.cloud.accounts.create_without_password("ada"))
+        path = Path(self.enterContext(tempfile.TemporaryDirectory())) / "a.ics"
+        path.write_bytes(ics(component("DTSTART:20260105T090000Z\f", "DESCRIPTION:a\vb\fc")))
+        self.run_command("import", "calendar", "ada", str(path), "--calendar", "Our\vLab")
+        export = parser().parse_args(["calendar", "export", "ada", "Our Lab"])
+        with contextlib.redirect_stdout(io.TextIOWrapper(io.BytesIO(), "ascii")) as output:
+            export.run(export)
+        self.assertIn(b"DESCRIPTION:a\\nb\\nc\r\n", output.buffer.getvalue())

@@ -18,6 +18,7 @@ from penncloud.services.calendars.components import (
 )
 from penncloud.services.calendars.objects import CalendarObject, NotOneObject
 from penncloud.services.calendars.rules import Budget, TooManyRepetitions, parse_rule
+from penncloud.services.calendars.scheduling.incoming import read_message
 from penncloud.services.calendars.zone_definitions import zone_definition
 from penncloud.services.calendars.zones import Zones
 from penncloud.services.identity.collections import ObjectTooLarge
@@ -39,6 +40,8 @@ class SyntaxTests(SynchronousTestCase):
 
     def test_line_breaks_of_office_programs_stay_line_breaks(self):
         self.assertEqual(text_property("DESCRIPTION", "a\vb\fc").text, "a\nb\nc")
+        mailed = read_message(ics(component(START, "DESCRIPTION:a\v\r\n b\v")).decode())
+        self.assertEqual(mailed.calendar.children[-1].text("DESCRIPTION"), "a\nb")
 
     def test_fold_within_a_character(self):
         data = ics(component(START, "SUMMARY:ü")).replace(b"\xc3", b"\xc3\r\n ")

@@ -50,6 +50,9 @@ class CardTests(TestCase):
     def test_line_breaks_of_office_programs_stay_line_breaks(self):
         changed = with_fields(read_card(card("FN:A")), Fields(full_name="A", note="a\vb"))
         self.assertEqual(fields_of(changed).note, "a\nb")
+        for version in ("2.1", "3.0"):
+            (fields,), _ = read(card("FN:A\v", "NOTE:a\vb\fc", version=version))
+            self.assertEqual((fields.full_name, fields.note), ("A", "a\nb\nc"))
 
     def test_files_as_editors_save_and_join_them(self):
         text = card("FN:Zoë Müller", "URL:http\\://example.org", "NOTE:a\r\nsecond line").decode()

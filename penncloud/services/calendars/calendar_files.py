@@ -21,11 +21,11 @@ from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.charsets import decode_unlabelled, guess_codec
 from penncloud.services.base.zone_names import find_named_zone
 from penncloud.services.calendars.components import (
-    CONTROLS,
     MAX_LINES,
     BadCalendarData,
     Component,
     Property,
+    clean_lines,
     new_calendar,
     parse_calendar,
     parse_line,
@@ -177,7 +177,7 @@ class CalendarFile:
                 text = "\n".join(map(_utf8_or_western, data.split(b"\n")))
             else:
                 text = data.decode(self._codec or "cp1252", "replace")
-        return CONTROLS.sub("", text)
+        return clean_lines(text)
 
     def _component(self, text: bytes) -> Component:
         lines = ["BEGIN:VCALENDAR", *_repaired(self._decode(text).split("\n")), "END:VCALENDAR"]

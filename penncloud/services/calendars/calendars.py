@@ -15,7 +15,7 @@ import msgspec
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import RowKind
 from penncloud.services.base.jobs import JobKind
-from penncloud.services.calendars.components import CONTROLS
+from penncloud.services.calendars.components import clean_text
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
@@ -140,7 +140,7 @@ class Calendars:
             user,
             name,
             title=_checked_title(title or name),
-            description=CONTROLS.sub("", description),
+            description=clean_text(description),
             properties=_checked_properties(properties or {}),
         )
         return self._view(user, collection, Access.MANAGE)
@@ -163,14 +163,14 @@ class Calendars:
             if title is not None and title != view.title:
                 changes[TITLE] = _checked_title(title) if title.strip() else None
             if description is not None and description != view.description:
-                changes[DESCRIPTION] = CONTROLS.sub("", description) or None
+                changes[DESCRIPTION] = clean_text(description) or None
             await self._update_personal(view, changes)
             return
         old = await self.collections.refreshed(view.collection)
         view.collection = await self.collections.update(
             old,
             title=old.title if title is None else _checked_title(title),
-            description=old.description if description is None else CONTROLS.sub("", description),
+            description=old.description if description is None else clean_text(description),
             properties=_checked_properties({**old.properties, **(properties or {})}),
         )
 
@@ -256,7 +256,7 @@ def require_managing(view: CalendarView) -> None:
 
 
 def _checked_title(text: str) -> str:
-    title = " ".join(CONTROLS.sub("", text).split())
+    title = " ".join(clean_text(text).split())
     if not 0 < len(title) <= MAX_TITLE_CHARACTERS:
         raise BadCollection(f"the name of a calendar has 1 to {MAX_TITLE_CHARACTERS} characters")
     return title

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from attrs import define, field
 
 from penncloud.platform.typed_text import with_newlines
-from penncloud.services.base.content_lines import folded
+from penncloud.services.base.content_lines import folded, with_escaped_breaks
 from penncloud.services.identity.collections import BadObject
 
 PRODUCT: Final = "-//PennCloud//Calendar//EN"
@@ -61,7 +61,7 @@ class Property(NamedTuple):
 
 
 def text_property(name: str, text: str) -> Property:
-    escaped = re.sub(r"[\\;,]", r"\\\g<0>", _clean(text))
+    escaped = re.sub(r"[\\;,]", r"\\\g<0>", clean_text(text))
     return Property(name, escaped.replace("\n", "\\n"))
 
 
@@ -178,10 +178,16 @@ def _components(lines: Iterable[str]) -> Iterator[Component]:
         raise BadCalendarData(f"END:{stack[-1].name[:60]} is missing")
 
 
-def _clean(text: str) -> str:
+def clean_text(text: str) -> str:
+    """Return a text without control characters, and with LF for all line breaks."""
     return CONTROLS.sub("", with_newlines(text))
 
 
+def clean_lines(lines: str) -> str:
+    """Return lines of iCalendar without control characters."""
+    return CONTROLS.sub("", with_escaped_breaks(lines))
+
+
 def _quoted(value: str) -> str:
-    escaped = _clean(value).replace("^", "^^").replace("\n", "^n").replace('"', "^'")
+    escaped = clean_text(value).replace("^", "^^").replace("\n", "^n").replace('"', "^'")
     return f'"{escaped}"' if re.search("[:;,]", escaped) else escaped

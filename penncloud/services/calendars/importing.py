@@ -23,7 +23,7 @@ from penncloud.services.calendars.calendar_files import (
     describe,
 )
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
-from penncloud.services.calendars.components import CONTROLS
+from penncloud.services.calendars.components import clean_text
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import COLOR, CalendarView, NotAllowed, name_for
 from penncloud.services.identity.collections import (
@@ -173,7 +173,7 @@ async def calendar_titled(
     calendars: Calendars, owner: str, title: str, description: str = "", color: str = ""
 ) -> CalendarView:
     """Return the owner's calendar with a title, or create it; for "", the default. Raises BadCollection."""
-    title = " ".join(CONTROLS.sub("", title).split())[:MAX_TITLE_CHARACTERS].strip()
+    title = " ".join(clean_text(title).split())[:MAX_TITLE_CHARACTERS].strip()
     for view in await calendars.owned_by(owner):
         if view.can_write and title.casefold() in ("", view.title.casefold()):
             return view

@@ -25,7 +25,7 @@ from penncloud.services.base.throttle import Limit
 from penncloud.services.base.times import utc_time
 from penncloud.services.calendars.calendar_files import CalendarFile, Unreadable
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
-from penncloud.services.calendars.components import CONTROLS
+from penncloud.services.calendars.components import clean_text
 from penncloud.services.calendars.importing import mirror
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import COLOR, SOURCE, CalendarView
@@ -147,7 +147,7 @@ class Subscriptions:
 
     async def _create(self, user: str, url: str, title: str, color: str) -> CalendarView:
         await self._common.jobs.expect_change(REFRESH, user)
-        title = CONTROLS.sub("", title).strip() or urlsplit(url).hostname or ""
+        title = " ".join(clean_text(title).split()) or urlsplit(url).hostname or ""
         properties = {SOURCE: url} | ({COLOR: color} if color else {})
         return await self._calendars.create(
             user, title[:MAX_TITLE_CHARACTERS], properties=properties

@@ -16,7 +16,7 @@ from attrs import field, frozen
 
 from penncloud.platform.typed_text import with_newlines
 from penncloud.services.base.charsets import guess_codec
-from penncloud.services.base.content_lines import folded
+from penncloud.services.base.content_lines import folded, with_escaped_breaks
 from penncloud.services.identity.collections import BadObject, check_size
 
 # A card is read in one step. A group has a line for each member.
@@ -261,7 +261,8 @@ def _line(head: re.Match[bytes], data: bytes, codec: str, *, is_old: bool) -> tu
         # 2.1 escapes only semicolons, and only between components.
         parts = re.split(r"(?<!\\);", value) if name in _STRUCTURED else [value]
         value = ";".join(escape(each.replace("\\;", ";").replace("\\,", ",")) for each in parts)
-    value = _CONTROL.sub("", re.sub(r"\r\n?|\n", r"\\n", value) if is_quoted else value)
+    value = with_escaped_breaks(re.sub(r"\r\n?|\n", r"\\n", value) if is_quoted else value)
+    value = _CONTROL.sub("", value)
     line = Line(name, value, params, (head[1] or b"").decode())
     return line, is_quoted or (charset.lower() not in ("", "utf-8") and not data.isascii())
 

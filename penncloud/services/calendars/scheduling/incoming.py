@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from penncloud.services.calendars.components import CONTROLS, Component, Property, new_calendar
+from penncloud.services.calendars.components import Component, Property, clean_lines, new_calendar
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling.participants import (
     ANSWERED,
@@ -47,7 +47,7 @@ _MAX_RANGES: Final = 20
 
 def read_message(text: str) -> CalendarObject:
     """Return the iCalendar part of a mail."""
-    return CalendarObject(CONTROLS.sub("", text).encode())
+    return CalendarObject(clean_lines(text).encode())
 
 
 def method_of(message: CalendarObject) -> str:
