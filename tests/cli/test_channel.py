@@ -17,6 +17,14 @@ class ChannelTests(CommandCase):
     def channel(self, *words):
         return self.run_command("channel", *words)
 
+    def test_added_members_are_notified(self):
+        self.channel("create", "lab", "--members", "ada")
+        self.channel("add", "lab", "grace", "ada")
+        for name in ("ada", "grace"):
+            news = self.successResultOf(self.world.cloud.notifications.news(name))
+            titles = [each.title for each in news.notifications]
+            self.assertEqual(titles, ["An administrator added you to #lab"])
+
     def test_a_channel_is_created_changed_and_deleted(self):
         self.assertRaises(NoSuchAccount, self.channel, "create", "open-jobs", "--members", "adda")
         created = self.channel("create", "#Open Jobs", "--private", "--members", "Ada")

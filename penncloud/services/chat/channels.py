@@ -284,7 +284,7 @@ class Channels:
             await self._add(access.channel, access.user)
         return evolve(access, is_member=True)
 
-    async def add(self, access: Access, users: Collection[str]) -> None:
+    async def add(self, access: Access, users: Collection[str], *, notifies: bool = True) -> None:
         """Add members. Every member may do so. Raises BadChannel, NoSuchAccount, NotAllowed."""
         _check_own_members(access.channel)
         if access.user:
@@ -292,7 +292,7 @@ class Channels:
         await self._check_accounts(users)
         await self.join(access)
         for user in users:
-            if await self._add(access.channel, user):
+            if await self._add(access.channel, user) and notifies:
                 await self._notify_added(access.channel, user, actor=access.user)
 
     async def remove(self, access: Access, user: str) -> None:
@@ -357,12 +357,13 @@ class Channels:
         return False
 
     async def _notify_added(self, channel: Channel, user: str, *, actor: str) -> None:
-        if actor in ("", user):
+        if actor == user:
             return
         await self._lists.set_new(Access(channel, user, is_member=True))
         # A key that was cleared cannot come again, but a user can be added again.
         key = notification_prefix(channel.id) + ADDED + self._environment.entropy(6).hex()
-        title = f"{(await self._people.get(actor)).label} added you to #{channel.name}"
+        who = (await self._people.get(actor)).label if actor else "An administrator"
+        title = f"{who} added you to #{channel.name}"
         url = f"/chat/c/{channel.id}"
         await self._notifications.add(
             user, Notification(key, MENTION.name, title, channel.topic, url, actor)

@@ -158,7 +158,9 @@ class Targets:
                 continue
             try:
                 if channel.has_own_members:
-                    await self._channels.add(Access(channel, "", is_member=True), [name])
+                    await self._channels.add(
+                        Access(channel, "", is_member=True), [name], notifies=False
+                    )
                 elif name in channel.people:
                     await self._lists.add(name, channel)
                     await self._lists.set_closed(Access(channel, name, is_member=True), False)
