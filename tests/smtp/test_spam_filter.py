@@ -13,11 +13,12 @@ from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.destinations import Destination, LocalRecipient
+from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.junk import judging, learning
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
 from penncloud.services.mail.junk.storage import Learned, read_advisers
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
-from penncloud.services.mail.mailbox_cells import added_fields
+from penncloud.services.mail.mailbox_cells import UNDO, added_fields
 from penncloud.services.mail.rules import FilterCondition, MailFilter
 from penncloud.services.mail.training import TRAINING_JOB
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
@@ -284,6 +285,15 @@ class LearningTests(SpamCase):
         await self.move_and_undo(await self.box.get("junk", 1), "trash", is_learned_between=True)
         await self.move_and_undo(await self.box.get("inbox", 1), "junk", is_learned_between=False)
         self.assertEqual(await self.counts(), (1, 1))
+
+    async def test_undo_of_a_move_from_another_mailbox_takes_the_lesson_back(self):
+        inbox = MailFolder(self.mail.mailbox("alice"), "inbox")
+        junk_folder = MailFolder(self.box, "junk")
+        await self.receive(good(1), "alice")
+        await self.mail.shared.exchange.move(inbox, [1], junk_folder)
+        self.assertEqual(await self.counts(), (1, 0))
+        await self.mail.shared.exchange.move(junk_folder, [1], inbox, UNDO)
+        self.assertEqual(await self.counts(), (0, 0))
 
     async def test_copies_count_once_and_an_upload_corrects(self):
         await self.receive(junk(1))

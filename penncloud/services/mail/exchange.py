@@ -16,8 +16,9 @@ from attrs import evolve, frozen
 
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.folders import JUNK
 from penncloud.services.mail.mailbox import ENTRIES_PER_MUTATION, Mailbox
-from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.mailbox_cells import UNDO, Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.teamwork import without_names
 
@@ -108,4 +109,7 @@ class Exchange:
             uid = await target.mailbox.additions.add(target.id, new)
             if uid is None:
                 await target.mailbox.references.release_unused("inbox", new.id)
+            elif move == UNDO and source.id == JUNK:
+                # The filter reads the new body, because the old one may be deleted by then.
+                await source.mailbox.training.add([new.id], is_spam=False, is_undo=True)
         return uid

@@ -88,8 +88,10 @@ class TrainingRequests:
         column = _column(day_of(self._row.now()), message_id)
         return PutCell(column, (_SPAM if is_spam else _HAM) + (_UNDO if is_undo else b""))
 
-    async def add(self, message_ids: Collection[str], *, is_spam: bool) -> None:
-        puts = [self.put(each, is_spam=is_spam) for each in message_ids]
+    async def add(
+        self, message_ids: Collection[str], *, is_spam: bool, is_undo: bool = False
+    ) -> None:
+        puts = [self.put(each, is_spam=is_spam, is_undo=is_undo) for each in message_ids]
         for start in range(0, len(puts), _ADDED_AT_ONCE):
             await self._row.change(puts[start : start + _ADDED_AT_ONCE])
         await self.hurry()
