@@ -441,6 +441,14 @@ class LifetimeTests(TeamCase):
         for row in (b"files/lab", b"link-index"):
             self.assertFalse((await self.table.scan(row)).cells)
 
+    async def test_share_with_an_empty_group_waits_for_members_after_a_transfer(self):
+        await self.cloud.groups.create("choir")
+        await self.api("ann").call("POST", "/shares", {"path": "/lab", "recipient": "choir"})
+        await self.delete_lab("ann")
+        self.assertEqual(await self.cloud.files.tree("choir").mounts(), {})
+        await self.cloud.groups.add("choir", "sam")
+        self.assertEqual(await self.names("sam", "lab"), ["data"])
+
     async def test_files_of_a_deleted_group_go_to_a_member(self):
         await self.api("ann").call("POST", "/shares", {"path": "/lab", "recipient": "sam"})
         token, orphaned = await self.link("ann", "/lab"), await self.link("bob", "/lab")

@@ -370,7 +370,8 @@ class Shares:
 
     async def _users(self, name: str) -> Sequence[str]:
         """Return the users who can have mounts through a share with a user or group."""
-        return await group_members(self._table, name) or [name]
+        group = await find_group(self._table, name)
+        return [name] if group is None else group.members
 
     async def _unmount(self, entry_id: str, user: str) -> None:
         recipient = Tree(self._table, user)
