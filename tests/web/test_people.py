@@ -295,6 +295,13 @@ class FieldTests(MailCase):
         for url in ("/people/users", "/mail/recipients"):
             self.assertIn("write alice or bob", await self.chips(url, "Jürgen Müller"))
 
+    async def test_family_name_can_come_first_with_a_comma(self):
+        text = "Müller, Jürgen; Alice, Jury"
+        self.assertEqual(await self.chips("/people/owners", text), ["bob", "alice", "jury"])
+        await self.frontend.context.cloud.people.update("alice", full_name="Jury Bob")
+        self.assertEqual(await self.chips("/people/owners", "bob, jury"), ["bob", "jury"])
+        self.assertIn("write alice or bob, jury", await self.chips("/people/owners", "Bob, Jury"))
+
     async def test_full_names_can_be_listed_with_addresses(self):
         text = "Jürgen Müller; jury\nalice@penncloud"
         self.assertEqual(await self.chips("/people/owners", text), ["bob", "jury", "alice"])

@@ -19,6 +19,7 @@ from penncloud.web.core.request import WebRequest
 
 MAX_ENTRIES: Final = 200  # that are checked at a time
 _SEPARATORS: Final = re.compile(r"[,;\t\r\n]")
+_PART_END: Final = re.compile(r"[;\t\r\n]")
 _LINE_END: Final = re.compile(r"([;\r\n]++)(?!\s{0,100}<)")
 _IN_ADDRESS: Final = re.compile(r'[@"“”„]')
 
@@ -66,19 +67,27 @@ async def with_usernames(context: WebContext, text: str) -> str:
 
 async def _usernames(context: WebContext, text: str) -> str:
     """Like `with_usernames`, for a text without mail addresses."""
-    pieces = [piece for piece in _SEPARATORS.split(text) if piece.strip()]
-    for index, piece in enumerate(pieces):
-        # Words in lower case are usernames, whatever somebody has chosen as a full name.
-        if not piece.isascii() or (len(piece.split()) > 1 and not piece.islower()):
-            named = await context.cloud.people.named(piece)
-            if len(named) > 1:
-                users = " or ".join(each.name for each in named[:5])
-                raise AmbiguousNames(
-                    f"several people are called “{piece.strip()[:100]}”; write {users}"
-                )
-            if named:
-                pieces[index] = await _meaning(context, piece, named[0].name)
-    return ", ".join(each.strip() for each in pieces)
+    found = []
+    for part in _PART_END.split(text):
+        pieces = [piece.strip() for piece in part.split(",") if piece.strip()]
+        # Lists of people often have "Hopper, Grace".
+        if len(pieces) == 2 and (user := await _user_named(context, ", ".join(pieces))):
+            found.append(user)
+        else:
+            found += [await _user_named(context, piece) or piece for piece in pieces]
+    return ", ".join(found)
+
+
+async def _user_named(context: WebContext, piece: str) -> str:
+    """Return the `_meaning` of a full name, or "" if nobody has it. Raises AmbiguousNames."""
+    # Words in lower case are usernames, whatever somebody has chosen as a full name.
+    if piece.isascii() and (len(piece.split()) == 1 or piece.islower()):
+        return ""
+    named = await context.cloud.people.named(piece)
+    if len(named) > 1:
+        users = " or ".join(each.name for each in named[:5])
+        raise AmbiguousNames(f"several people are called “{piece[:100]}”; write {users}")
+    return await _meaning(context, piece, named[0].name) if named else ""
 
 
 async def _meaning(context: WebContext, piece: str, named: str) -> str:
