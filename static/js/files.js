@@ -108,6 +108,9 @@ async function changeInBatches(url, entries, options, batch = BATCH) {
   return { done, trashIds };
 }
 
+/** Return the shared folder or team folder that contains a folder, or "" for the user's own. */
+const shareOf = (folderId) => folderId.slice(0, folderId.indexOf(":") + 1);
+
 const changed = (count, entries) => (entries.length === 1 ? `“${entries[0].name}”` : `${count} items`);
 
 async function restore(ids) {
@@ -136,7 +139,8 @@ const actions = {
   async move(entries) {
     const folder = listing.folder;
     const without = new Set([folder, ...entries.map((entry) => entry.id)]);
-    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without });
+    const warning = (id) => (shareOf(id) === shareOf(folder) ? "" : "Files that move to another owner lose their shares and links.");
+    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without, warning });
     if (target) {
       const { done } = await changeInBatches("/file/move", entries, { folder, target: target.id });
       if (done === entries.length) {

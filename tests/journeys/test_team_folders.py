@@ -16,6 +16,18 @@ class TeamFolderJourney(Journey):
         page.goto(origin + "/files/")
         expect(page.locator('tr[data-name="glacier"]')).to_contain_text("Team folder")
         self.check_page(tyra)
+        page.locator("[data-file-input]").set_input_files(
+            FilePayload(name="map", mimeType="text/plain", buffer=b"1")
+        )
+        page.locator('tr[data-name="map"]').get_by_role("button", name="More actions").click()
+        page.locator("#entry-menu").get_by_role("button", name="Move").click()
+        picker = page.get_by_role("dialog", name="Move “map” to…")
+        warning, team = picker.get_by_text("shares and links"), picker.get_by_text("glacier")
+        expect(team).to_be_visible()
+        expect(warning).to_be_hidden()
+        team.click()
+        expect(warning).to_be_visible()
+        picker.get_by_role("button", name="Cancel").click()
         page.get_by_role("link", name="glacier Team folder").click()
 
         ulf.page.goto(self.origin(ulf) + "/files/glacier")

@@ -117,18 +117,19 @@ function prepare(dialog, title, text) {
 }
 
 /**
- * Let the user select a folder, except those with the ids `without`. `action` is the label of the button. Return its { id, name },
- * or null.
+ * Let the user select a folder, except those with the ids `without`. `action` is the label of the button. `warning` returns a text
+ * for the id of a folder. Return its { id, name }, or null.
  */
-export function pickFolder({ title, action, start, without }) {
-  return inTurn(() => new Picker(title, action, without).run(start));
+export function pickFolder({ title, action, start, without, warning = () => "" }) {
+  return inTurn(() => new Picker(title, action, without, warning).run(start));
 }
 
 class Picker {
-  constructor(title, action, without) {
+  constructor(title, action, without, warning) {
     this.dialog = find("picker");
     this.dialog.querySelector("[data-title]").textContent = title;
     this.without = without;
+    this.warning = warning;
     this.crumbs = this.dialog.querySelector("[data-picker-crumbs]");
     this.list = this.dialog.querySelector("[data-picker-folders]");
     this.chooseButton = this.dialog.querySelector("[data-picker-choose]");
@@ -161,6 +162,7 @@ class Picker {
       } while (cursor);
       this.at = { id: folder, name: page.crumbs.at(-1).name };
       this.chooseButton.disabled = this.without.has(folder);
+      this.dialog.querySelector("[data-picker-warning]").textContent = this.warning(folder);
       this.fill(page.crumbs, folders);
     } catch (error) {
       showProblem(this.dialog, error.message);
