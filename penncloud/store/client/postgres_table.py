@@ -105,6 +105,9 @@ class PostgresTable(ReadMethods, MutationMethods):
         self._watching.clock = self._reactor
 
     def start(self) -> None:
+        """Starting again does nothing."""
+        if self._trigger is not None:
+            return
         self._threads.start()
         # An interrupted command does not reach `stop`, and Python would wait for the threads.
         self._trigger = self._reactor.addSystemEventTrigger("during", "shutdown", self._abort)

@@ -59,6 +59,14 @@ class WithDatabase:
 class PostgresTableTests(WithDatabase, table_contract.TableContract):
     skip = MISSING or None
 
+    async def test_a_table_that_was_started_twice_leaves_nothing_for_the_shutdown(self) -> None:
+        """A frontend starts it, and so does its directory of servers."""
+        table = self.connect()
+        table.start()
+        await table.stop()
+        pending = [function for function, _, _ in reactor._eventTriggers["shutdown"].during]
+        self.assertNotIn(table, [getattr(each, "__self__", None) for each in pending])
+
     def lose_connections(self) -> None:
         """Close some connections at the server."""
         self.administrator.execute(
@@ -339,6 +347,6 @@ class PgBouncerTests(WithDatabase, TestCase):
         with ExitStack() as stack:
             # Each has an open transaction, so together they get all connections of the pool.
             for _ in range(pgbouncer.POOL_SIZE):
-                other = stack.enter_context(psycopg.connect(self.url))
+                other = stack.enter_context(psycopg.connect(self.url, client_encoding="utf8"))
                 for name in "statement_timeout", "idle_in_transaction_session_timeout":
                     self.assertEqual(other.execute(f"show {name}").fetchone(), ("0",))
