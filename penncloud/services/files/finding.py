@@ -18,6 +18,7 @@ from typing import Final, TypeVar
 
 from attrs import define, field, frozen
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.folding import fold
@@ -177,7 +178,7 @@ class _Search:
             async for count in self._scan(group):
                 in_vain += count
                 while in_vain > 0:
-                    walked = await anext(walk, None)
+                    walked = await next_or_none(walk)
                     if walked is None:
                         return
                     in_vain -= walked

@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
 from penncloud.services.base.blobs import Blobs, BlobWriter
@@ -322,7 +323,7 @@ class Tree:
         ]
         while open_folders:
             names, children = open_folders[-1]
-            entry = await anext(children, None)
+            entry = await next_or_none(children)
             if entry is None:
                 open_folders.pop()
             elif not entry.owner:

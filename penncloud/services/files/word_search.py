@@ -14,6 +14,7 @@ from urllib.parse import quote
 from attrs import frozen
 from twisted.internet.defer import Deferred
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
@@ -174,10 +175,7 @@ async def _newest_first(
 ) -> AsyncIterator[Hit]:
     """Merge the hits of all owners. Leave out the ids in `known`, and add the others to it."""
 
-    async def first(stream: AsyncIterator[Hit]) -> Hit | None:
-        return await anext(stream, None)
-
-    firsts = await gather(map(first, streams))
+    firsts = await gather(map(next_or_none, streams))
     heads = {stream: hit for stream, hit in zip(streams, firsts, strict=True) if hit}
     while heads:
         stream = max(heads, key=lambda each: heads[each].entry.modified)
@@ -185,13 +183,13 @@ async def _newest_first(
         if hit.entry.id not in known:
             known.add(hit.entry.id)
             yield hit
-        if following := await first(stream):
+        if following := await next_or_none(stream):
             heads[stream] = following
 
 
 async def _take(items: AsyncIterator[_T], count: int) -> list[_T]:
     taken: list[_T] = []
-    while len(taken) < count and (item := await anext(items, None)) is not None:
+    while len(taken) < count and (item := await next_or_none(items)) is not None:
         taken.append(item)
     return taken
 

@@ -11,6 +11,7 @@ from contextlib import aclosing
 from tempfile import SpooledTemporaryFile
 from typing import IO, Final
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.blobs import is_lost
@@ -89,7 +90,7 @@ class Exports:
                     yield Member(path, None, modified)
                     continue
                 async with aclosing(_remains(path, file.content, file.size, losses)) as pieces:
-                    if (first := await anext(pieces, None)) is not None:
+                    if (first := await next_or_none(pieces)) is not None:
                         yield Member(path, _prepended(first, pieces), modified, file.size)
         # A deletion that has begun meanwhile may have taken data before it was read.
         await self._check_exists(name)

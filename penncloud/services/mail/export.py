@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.base.blobs import is_lost
@@ -81,7 +82,7 @@ async def _mbox(mailbox: Mailbox, bodies: Bodies, folder_id: str) -> AsyncIterat
         entry, quoting, has_begun = message.entry, _Quoting(), False
         try:
             async with aclosing(bodies.read(entry.id)) as pieces:
-                first, has_begun = await anext(pieces, b""), True
+                first, has_begun = await next_or_none(pieces) or b"", True
                 yield _introduction(message) + quoting.feed(added_fields(entry) + first)
                 async for piece in pieces:
                     yield quoting.feed(piece)

@@ -26,6 +26,7 @@ from twisted.web.client import (
     ResponseFailed,
 )
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.rpc.backoff import Backoff
@@ -112,7 +113,7 @@ class Bucket:
     async def list_page(self, prefix: str, after: str) -> tuple[list[StoredObject], bool]:
         """Return the first page of `list_objects`, and whether there are more."""
         async with aclosing(self.list_objects(prefix, after)) as pages:
-            return await anext(pages, []), await anext(pages, None) is not None
+            return await next_or_none(pages) or [], await next_or_none(pages) is not None
 
     async def list_objects(
         self, prefix: str, after: str = ""

@@ -24,6 +24,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -187,7 +188,7 @@ class TextIndex:
 
         async def advance(stream: AsyncIterator[Document]) -> None:
             heads.pop(stream, None)
-            if (document := await anext(stream, None)) is not None:
+            if (document := await next_or_none(stream)) is not None:
                 heads[stream] = document
 
         while waiting or heads:
