@@ -16,9 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from argon2 import PasswordHasher
-from twisted.internet.defer import Deferred
-from twisted.internet.task import Clock
-from twisted.python.failure import Failure
+from twisted.internet.task import react
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -55,16 +53,16 @@ class _HashOnce(PasswordHasher):
 
 
 def generate(path: Path, fill: Callable[[Cloud], Awaitable[None]]) -> None:
-    """Save a cloud to which `fill` has added data, after the jobs that this has left."""
-    table, clock, age_s = MemoryTable(), Clock(), _AGE_S
+    """Save a cloud to which `fill` has added data, after the jobs that this has left. Ends the process."""
+    table, age_s = MemoryTable(), _AGE_S
 
     async def call(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         return f(*args, **kwargs)
 
-    async def run() -> None:
+    async def run(reactor: Any) -> None:
         nonlocal age_s
         environment = Environment(
-            clock, lambda: time.time() - age_s, random.Random(), os.urandom, call
+            reactor, lambda: time.time() - age_s, random.Random(), os.urandom, call
         )
         cloud = Cloud(table, environment, Cluster(), hasher=_HashOnce())
         latest = cloud.migrations.latest
@@ -72,15 +70,15 @@ def generate(path: Path, fill: Callable[[Cloud], Awaitable[None]]) -> None:
         await fill(cloud)
         age_s = 0
         await _run_due_jobs(cloud)
+        _save(table, path)
 
-    outcome: list[Failure | None] = []
     # Each full collection would visit millions of cells.
     gc.set_threshold(50_000, 10, 1_000_000)
-    Deferred.fromCoroutine(run()).addBoth(outcome.append)
-    while not outcome:
-        clock.advance(min(each.getTime() for each in clock.getDelayedCalls()) - clock.seconds())
-    if outcome[0] is not None:
-        outcome[0].raiseException()
+    # The real reactor, because child processes read the words of files.
+    react(run)
+
+
+def _save(table: MemoryTable, path: Path) -> None:
     partial = path.with_suffix(".partial")
     with partial.open("wb") as file:
         pickle.dump(table.version, file)
