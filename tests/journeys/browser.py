@@ -8,6 +8,7 @@ raises an error if there were any.
 from __future__ import annotations
 
 import json
+import os
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -158,8 +159,10 @@ class Chromium:
         shell = None if needs_full_browser else shutil.which("chromium-headless-shell")
         path = shell or self._executable
         if path not in self._browsers:
+            # In the locale C, Chromium cannot open files whose names are not ASCII.
+            environment = {**os.environ, "LC_ALL": "C.UTF-8"}
             self._browsers[path] = self._playwright.chromium.launch(
-                executable_path=path, args=_FLAGS
+                executable_path=path, args=_FLAGS, env=environment
             )
         size = {"width": DESKTOP[0], "height": DESKTOP[1]}
         # Installing the service worker in each new profile would take time.
