@@ -1,7 +1,7 @@
 # Functions for tests in a clean Debian 12. Source _venv.sh first.
 #
 # clean_debian [PACKAGE...] installs Debian with debootstrap in $place/root, which is deleted at exit.
-# inside COMMAND... runs a command there with chroot.
+# inside COMMAND... runs a command with that as its root directory.
 
 clean_debian() {
     [ "$(id -u)" = 0 ] || { say "debootstrap needs root"; exit 1; }
@@ -32,6 +32,14 @@ clean_debian() {
     [ -z "${PIP_INDEX_URL:-}" ] || _pip+=("PIP_INDEX_URL=$PIP_INDEX_URL")
 }
 
+# With chroot, programs could not create the namespaces that tests of several hosts and of systemd need.
 inside() {
-    chroot "$place/root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "${_pip[@]}" "$@"
+    unshare --mount sh -ec '
+        mount --rbind "$1" "$1"
+        cd "$1"
+        shift
+        mount --rbind /sys sys
+        pivot_root . mnt
+        umount --lazy /mnt
+        exec "$@"' - "$place/root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "${_pip[@]}" "$@"
 }
