@@ -15,6 +15,12 @@ _WAITING = (
     "tests.web.dav.test_programs.",
     "tests.web.nextcloud.test_desktop_client.",
 )
+# The S3 server of each worker runs until the end, and takes processor time even when it is idle.
+_WITH_S3 = (
+    "tests.processes.test_backup_bucket.",
+    "tests.processes.test_engines.",
+    "tests.store.client.test_object_table.",
+)
 # The share of the other tests among which the waiting ones are spread.
 _SHARE = 0.8
 
@@ -25,8 +31,9 @@ def test_suite():
         if test.id().startswith("tests.journeys."):
             journeys.append(test)
         else:
-            (waiting if test.id().startswith(_WAITING) else others).append(test)
+            (waiting if test.id().startswith(_WAITING + _WITH_S3) else others).append(test)
     journeys.sort(key=lambda test: not getattr(test, "needs_replicas", False))
+    waiting.sort(key=lambda test: test.id().startswith(_WITH_S3))
     placed = list(enumerate(others))
     step = _SHARE * len(others) / len(waiting)
     placed += [(number * step, test) for number, test in enumerate(waiting)]

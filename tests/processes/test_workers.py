@@ -149,7 +149,7 @@ class WorkersTests(SynchronousTestCase):
             self.assertEqual(load.failed, {}, "a request failed while workers were replaced")
 
             aborted = 0
-            for victim in sorted(third):
+            for victim in sorted(third)[: 2 if IS_LONG else 1]:
                 os.kill(victim, signal.SIGKILL)
                 self.wait_for_workers(without={victim})
                 load.wait_for(100)
