@@ -27,7 +27,7 @@ from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.mail._layout import sorted_folders
 from penncloud.web.mail._messages import MessageNotFound, Messages
-from penncloud.web.mail._search import parse_position
+from penncloud.web.mail._search import POSITION, parse_position
 
 api = Endpoints("mail")
 
@@ -147,8 +147,11 @@ async def search_messages(
     circumstances = query.Circumstances(
         int(call.cloud.environment.now()), str(zone), tuple(addresses)
     )
+    parsed = query.parse_query(q, circumstances)
+    if paging.after and not POSITION.fullmatch(paging.after):
+        return Page([])  # The cursor of another list.
     found = await mail.searcher(mailbox).search(
-        query.parse_query(q, circumstances), before=parse_position(paging.after), limit=paging.limit
+        parsed, before=parse_position(paging.after), limit=paging.limit
     )
     return Page(list(map(message_info, found.messages)), "-".join(map(str, found.next or ())))
 

@@ -21,7 +21,7 @@ from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._layout import MailPages
 
-_POSITION = re.compile(r"(-?\d{1,12})-([0-9a-f]{1,40})")
+POSITION = re.compile(r"(-?\d{1,12})-([0-9a-f]{1,40})")
 
 
 class SearchPages(MailPages):
@@ -68,7 +68,7 @@ def parse_position(text: str) -> Document | None:
     """Parse the position where a page of results begins."""
     if not text:
         return None
-    match = _POSITION.fullmatch(text)
+    match = POSITION.fullmatch(text)
     if match is None:
         raise WebError(400, "Invalid message position.")
     return int(match[1]), match[2]

@@ -66,6 +66,8 @@ class MailboxTests(ApiCase):
             async with box.storing(content()) as entry:
                 await box.additions.add("inbox", evolve(entry, date=date))
         path = f"{INFO}/search?q=early&limit=1"
+        of_another_list = await self.grace.call("GET", f"{path}&cursor={b'Inbox'.hex()}")
+        self.assertEqual(of_another_list, {"messages": [], "next_cursor": None})
         cursor = (await self.grace.call("GET", path))["next_cursor"]
         [found] = (await self.grace.call("GET", f"{path}&cursor={cursor}"))["messages"]
         self.assertEqual(found["uid"], 3)
