@@ -126,13 +126,15 @@ def _errors(endpoint: Endpoint, schema: Any) -> dict[str, Any]:
     codes[403].append("insufficient_scope")
     for refusal in endpoint.refusals:
         codes.setdefault(refusal.status, []).append(refusal.code)
-    return {
+    described = {
         str(status): {
             "description": "Codes: " + ", ".join(f"`{code}`" for code in codes[status]),
             "content": _json_content(schema),
         }
         for status in sorted(codes)
     }
+    # The server refuses the request line before it knows the route, so the response has no body.
+    return described | {"414": {"description": "The address is longer than 16 KiB."}}
 
 
 def _json_content(schema: Any) -> dict[str, Any]:

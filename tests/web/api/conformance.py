@@ -3,6 +3,7 @@
 import os
 import sys
 import tempfile
+from pathlib import Path
 
 from twisted.internet.defer import succeed
 from twisted.internet.utils import getProcessOutputAndValue
@@ -11,6 +12,12 @@ from penncloud.services.base.throttle import Throttle
 from penncloud.services.files.entries import ROOT
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.web.api.case import ApiCase
+
+# Its own list of refusals lacks 414, which a parameter gets that is far too long.
+_CONFIGURATION = """
+[checks.negative_data_rejection]
+expected-statuses = [400, 401, 403, 404, 405, 406, 409, 414, 415, 422, 428, 429, "5xx"]
+"""
 
 
 class ConformanceCase(ApiCase):
@@ -38,6 +45,7 @@ class ConformanceCase(ApiCase):
             *options,
         )
         with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "schemathesis.toml").write_text(_CONFIGURATION)
             output, errors, code = await getProcessOutputAndValue(
                 sys.executable, arguments, os.environ | {"NO_PROXY": "127.0.0.1"}, directory
             )

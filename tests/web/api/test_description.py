@@ -13,6 +13,12 @@ class DescriptionTests(ConformanceCase):
         self.assertEqual(paths["/api/v1/users"]["get"]["security"], [{"token": ["admin"]}])
         self.assertIn({"password": []}, paths["/api/v1/account"]["get"]["security"])
 
+    async def test_refusal_of_a_long_address_is_described(self):
+        answer = await self.admin.send("GET", "/activity?path=" + "%C3%AB" * 3000)
+        paths = (await self.admin.call("GET", "/openapi.json"))["paths"]
+        self.assertEqual(answer.status, 414)
+        self.assertIn("414", paths["/api/v1/activity"]["get"]["responses"])
+
     async def test_patterns_have_no_syntax_of_python(self):
         text = (await self.client().send("GET", "/openapi.json")).text
         self.assertIn('"^[A-Za-z][A-Za-z0-9._-]{0,31}$"', text)
