@@ -174,7 +174,6 @@ async def _newest_first(
     streams: Sequence[AsyncIterator[Hit]], known: set[str]
 ) -> AsyncIterator[Hit]:
     """Merge the hits of all owners. Leave out the ids in `known`, and add the others to it."""
-
     firsts = await gather(map(next_or_none, streams))
     heads = {stream: hit for stream, hit in zip(streams, firsts, strict=True) if hit}
     while heads:
