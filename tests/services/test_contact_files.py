@@ -54,6 +54,11 @@ class CardTests(TestCase):
             (fields,), _ = read(card("FN:A\v", "NOTE:a\vb\fc", version=version))
             self.assertEqual((fields.full_name, fields.note), ("A", "a\nb\nc"))
 
+    def test_a_file_that_is_cut_off_in_its_last_line_stores_no_broken_card(self):
+        found, problems = read(card("UID:1", "FN:A", version="4.0")[:-4])
+        self.assertEqual(found, [])
+        self.assertIn("the card is cut off", problems[0])
+
     def test_files_as_editors_save_and_join_them(self):
         text = card("FN:Zoë Müller", "URL:http\\://example.org", "NOTE:a\r\nsecond line").decode()
         for data in (

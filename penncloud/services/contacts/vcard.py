@@ -171,7 +171,7 @@ def read_card(data: bytes, codec: str = "") -> Card:
     physical = _NEWLINE.split(own, _MAX_FOLDED_LINES)
     if len(physical) > _MAX_FOLDED_LINES:
         raise BadCard(f"a card can have at most {_MAX_FOLDED_LINES:,} lines")
-    if not physical[-1].upper().startswith(b"END:"):
+    if not re.fullmatch(rb"END:[ \t]?VCARD", physical[-1], re.IGNORECASE):
         raise BadCard("the card is cut off: END:VCARD is missing")
     is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None
     is_clean = not is_old and own == data.strip() and _is_text(data)
