@@ -116,7 +116,7 @@ async def _measure(table: Table, environment: Environment, messages: int) -> Non
     await _fill(mailbox, mail.bodies, texts, messages)
     index = mail.index(mailbox)
     counted = Cloud(cast(Table, counting), environment, Cluster()).mail
-    search = counted.search(counted.mailbox(USER))
+    search = counted.searcher(counted.mailbox(USER))
     started = time.monotonic()
     await index.rebuild()
     seconds = time.monotonic() - started
