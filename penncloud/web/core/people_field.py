@@ -79,7 +79,7 @@ async def _usernames(context: WebContext, text: str) -> str:
 
 
 async def _user_named(context: WebContext, piece: str) -> str:
-    """Return the users for a full name, see `_meaning`, or "" if nobody has it. Raises AmbiguousNames."""
+    """Return the username for a full name, or "" if no user has that name. Raises AmbiguousNames."""
     # Words in lower case are usernames, whatever somebody has chosen as a full name.
     if piece.isascii() and (len(piece.split()) == 1 or piece.islower()):
         return ""
