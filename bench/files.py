@@ -26,11 +26,10 @@ from pathlib import Path
 from attrs import frozen
 from google_crc32c import extend
 
-from bench.kv.systems import free_ports
 from penncloud.deploy import cluster_file
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
-from tests.processes.cluster import free_ports as first_free_port
+from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.user import RequestFailed, User
 
 MB = 1_000_000
@@ -83,8 +82,7 @@ def main() -> None:
         disk = size / _copy_s(file, directory / "copy")
         nginx = size / _nginx_s(directory, checksum)
         layout = Layout.at(str(directory / "data"))
-        first = first_free_port()
-        ports = [f"--base-port={first}", f"--smtp-port={first + 29}"]
+        ports = port_options(free_base_port())
         settings = [f"--set={text}" for text in arguments.set]
         try:
             _penncloud("up", "--detach", *ports, *settings, layout=layout)
@@ -130,7 +128,7 @@ def _nginx_s(directory: Path, checksum: int) -> float:
     program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     if program is None:
         raise SystemExit("nginx is not installed (Debian: nginx-light)")
-    (port,) = free_ports(1)
+    port = free_ports(1)
     configuration = directory / "nginx.conf"
     configuration.write_text(_NGINX.format(directory=directory, port=port))
     nginx = subprocess.Popen([program, "-c", str(configuration), "-e", f"{directory}/nginx.log"])

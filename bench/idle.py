@@ -25,11 +25,11 @@ from pathlib import Path
 from attrs import frozen
 
 from bench.files import MB
+from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import User
 
 _START_TIMEOUT_S = 600
 # Ports of the cluster: one for each server, and one for mail.
-_PORTS = 29
 
 
 @frozen
@@ -47,7 +47,7 @@ def main() -> None:
     add("--megabytes", type=int, default=0, help="size of a file that is uploaded first")
     add("--seconds", type=float, default=20.0, help="duration of each measurement")
     add("--settle", type=float, default=15.0, help="seconds between the start and the measurement")
-    add("--base-port", type=int, default=26_200, help="first of 30 free ports")
+    add("--base-port", type=int, default=free_base_port(), help="first of 30 free ports")
     add("--set", action="append", default=[], metavar="SECTION.KEY=VALUE", help="configuration")
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
@@ -59,10 +59,7 @@ def main() -> None:
 def _measure(arguments: argparse.Namespace, tablets: int) -> dict[str, tuple[float, float]]:
     """Return percentage of a core and MB by server."""
     settings = [*arguments.set, f"coordinator.initial_tablets={tablets}"]
-    ports = [
-        f"--base-port={arguments.base_port}",
-        f"--smtp-port={arguments.base_port + _PORTS}",
-    ]
+    ports = port_options(arguments.base_port)
     with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as directory:
         data = Path(directory) / "data"
         try:

@@ -31,10 +31,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from bench.files import usage
-from bench.kv.systems import free_ports
 from bench.spam import PASSWORD, teach_samples
 from penncloud.deploy.cluster_file import ClusterFile
 from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_ports
 from tests.processes.user import User
 from tests.waiting import wait_until
 
@@ -297,7 +297,7 @@ def _read(port: int, messages: int, pause_s: float) -> list[float]:
 @contextmanager
 def _postfix(path: Path, users: Sequence[str]) -> Iterator[int]:
     """Run Postfix, and yield its port."""
-    (port,) = free_ports(1)
+    port = free_ports(1)
     user = pwd.getpwnam(MAIL_USER)
     configuration = path / "postfix"
     for directory in (configuration, path / "queue", path / "data", path / "mail"):
@@ -319,7 +319,7 @@ def _postfix(path: Path, users: Sequence[str]) -> Iterator[int]:
 @contextmanager
 def _dovecot(path: Path) -> Iterator[int]:
     """Run Dovecot for the mail that Postfix has delivered, and yield its port."""
-    (port,) = free_ports(1)
+    port = free_ports(1)
     user = pwd.getpwnam(MAIL_USER)
     file = path / "dovecot.conf"
     file.write_text(

@@ -33,8 +33,8 @@ from urllib.parse import urlsplit
 
 from attrs import frozen
 
-from bench.kv.systems import free_ports
 from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_ports
 from tests.processes.user import User
 
 MB: Final = 1_000_000
@@ -207,7 +207,7 @@ def _seconds(work: Callable[[], object]) -> float:
 def _rclone_server(directory: Path) -> Iterator[str]:
     """Run rclone's server for a new directory, and yield its URL."""
     directory.mkdir()
-    (port,) = free_ports(1)
+    port = free_ports(1)
     command = ["rclone", "serve", "webdav", str(directory), f"--addr=127.0.0.1:{port}"]
     server = subprocess.Popen([*command, "--user=ada", f"--pass={PASSWORD}"])
     url = f"http://127.0.0.1:{port}/"

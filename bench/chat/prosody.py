@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.chat.tally import Tally
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 
 _CONFIGURATION: Final = """
 run_as_root = true
@@ -36,7 +36,7 @@ _STREAM: Final = (
 @contextmanager
 def running_prosody(directory: Path) -> Iterator[tuple[int, int]]:
     """Yield the port and the process id."""
-    port, path = free_ports(), directory / "prosody.cfg.lua"
+    port, path = free_ports(1), directory / "prosody.cfg.lua"
     path.write_text(_CONFIGURATION.format(directory=directory, port=port), "utf-8")
     with subprocess.Popen(["prosody", "--config", path, "-F"], stdout=subprocess.DEVNULL) as server:
         try:

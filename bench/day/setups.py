@@ -35,10 +35,10 @@ from penncloud.deploy.configuration import read_cluster, read_topology
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.cloud import Cloud
 from penncloud.store.client.store_table import StoreTable
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_base_port, free_ports, port_options
 
 SETUPS: Final = ("single", "cluster", "postgres")
-_PORTS: Final = 30
 _START_S: Final = 600
 _SETTLE_S: Final = 3600
 # A job can lose its lease on a busy machine.
@@ -146,8 +146,8 @@ def _start(setup: str, directory: Path) -> Iterator[Servers]:
             options += [f"--set=store.url={url}", f"--set=store.blobs={bucket}"]
         cluster = RunningCluster(str(directory / "cloud"))
         stack.callback(cluster.kill_all)
-        first = free_ports(_PORTS)
-        options += [f"--base-port={first}", f"--smtp-port={first + _PORTS - 1}"]
+        first = free_base_port()
+        options += port_options(first)
         # `RunningCluster.start` has settings for tests.
         up = ["up", "--detach", f"--data={cluster.layout.root}", f"--timeout={_START_S}"]
         cluster.command([*up, *options], timeout_s=2 * _START_S)

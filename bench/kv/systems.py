@@ -20,6 +20,8 @@ from typing import Protocol
 import mmh3
 from attrs import define, field
 
+from tests.processes.ports import free_ports
+
 _HERE = Path(__file__).parent.parent.parent
 _TWISTD = "from twisted.scripts.twistd import run; run()"
 _START_S = 60.0
@@ -89,13 +91,9 @@ class Server:
         raise SystemUnavailable(f"no {wanted} of {self.process.pid}")
 
 
-def free_ports(count: int) -> list[int]:
-    """Return unused ports of 127.0.0.1."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
+def _ports(count: int) -> list[int]:
+    first = free_ports(count)
+    return list(range(first, first + count))
 
 
 def _wait(what: str, ready: object, log: Path) -> None:
@@ -163,7 +161,7 @@ class PennCloud(_Cluster):
 
     def start(self) -> None:
         names = [f"{role}-{n}" for role in ("coordinator", "storage") for n in (1, 2, 3)]
-        self.ports = dict(zip(names, free_ports(6), strict=True))
+        self.ports = dict(zip(names, _ports(6), strict=True))
         coordinators = ",".join(self.coordinators())
         for name, port in self.ports.items():
             role = name.partition("-")[0]
@@ -222,7 +220,7 @@ class Etcd(_Cluster):
         if shutil.which("etcd") is None:
             raise SystemUnavailable("etcd (Debian: etcd-server) is not installed")
         names = [f"etcd-{n}" for n in (1, 2, 3)]
-        ports = free_ports(6)
+        ports = _ports(6)
         self.clients = dict(zip(names, ports[:3], strict=True))
         peers = dict(zip(names, ports[3:], strict=True))
         members = ",".join(f"{name}=http://127.0.0.1:{port}" for name, port in peers.items())
@@ -263,7 +261,7 @@ class Redis(_Cluster):
     def start(self) -> None:
         if shutil.which("redis-server") is None:
             raise SystemUnavailable("redis-server (Debian: redis-server) is not installed")
-        self.ports = free_ports(3)
+        self.ports = _ports(3)
         for number, port in enumerate(self.ports):
             command = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", ""]
             command += ["--appendonly", "yes", "--appendfsync", "always", "--loglevel", "warning"]

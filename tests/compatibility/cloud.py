@@ -15,7 +15,8 @@ from base64 import b64encode
 from functools import partialmethod
 from pathlib import Path
 
-from tests.processes.cluster import ROOT, RunningCluster, free_ports, program_environment
+from tests.processes.cluster import ROOT, RunningCluster, program_environment
+from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 
@@ -69,10 +70,9 @@ class Cloud(contextlib.ExitStack):
     def start(self, *options):
         smart_host = self.enter_context(socket.socket())
         smart_host.bind(("127.0.0.1", 0))
-        first = free_ports()
         self.run(
             *("up", "--detach"),
-            *(f"--base-port={first}", f"--smtp-port={first + 29}"),
+            *port_options(free_base_port()),
             f"--set=smtp.smart_host=127.0.0.1:{smart_host.getsockname()[1]}",
             f"--set=smtp.resolver=127.0.0.1:{self._start_name_server()}",
             *options,

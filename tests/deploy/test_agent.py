@@ -26,7 +26,7 @@ from penncloud.store.client.directory import NodeInfo, NoSuchNode
 from penncloud.store.table import Unavailable
 from tests.harness.memory_directory import MemoryDirectory
 from tests.platform.fake_process import FakeLauncher
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 
 
 class _UnavailableDirectory(MemoryDirectory):

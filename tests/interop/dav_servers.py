@@ -9,7 +9,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from tests.processes.cluster import ROOT, RunningCluster, free_ports
+from tests.processes.cluster import ROOT, RunningCluster
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 # The environment with the outside programs, which scripts/interop creates.

@@ -15,7 +15,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._demo import PASSWORD
 from tests.compatibility.cloud import Cloud
 from tests.compatibility.make_release_data import RELEASES
-from tests.processes.cluster import RunningCluster, free_ports, program_environment
+from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.ports import free_ports
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 

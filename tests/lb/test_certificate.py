@@ -23,7 +23,7 @@ from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
 from tests.services.pebble import MISSING, Pebble
 from tests.waiting import PATIENCE_S, wait_until

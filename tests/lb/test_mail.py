@@ -29,7 +29,7 @@ from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
 from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 
 reactor: Any = _reactor
 _LARGE = b"x" * 64 * 1024 * 1024

@@ -17,7 +17,7 @@ from penncloud.platform.process import real_environment
 from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 
 
 def environment() -> Environment:

@@ -17,7 +17,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import random
 import signal
 import socket
 import ssl
@@ -34,14 +33,10 @@ from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import find_orphans
 from tests import IS_TEST_RUN
 from tests.processes import forked_commands
+from tests.processes.ports import free_base_port, port_options
 from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
-# Below the ports that the system gives to outgoing connections (from 32768).
-_FIRST_PORT, _LAST_PORT, _BLOCK = 20_000, 31_000, 30
-_MAX_RESERVATIONS = 8
-# Sockets whose names tell other processes which blocks of ports this one has chosen last.
-_reservations: list[socket.socket] = []
 # Options for tests that stop no storage server or coordinator. They take half the processor time.
 WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
@@ -54,30 +49,6 @@ def program_environment(code: Path = ROOT) -> dict[str, str]:
     """Return environment variables with which a process in any directory imports the code in `code`."""
     paths = [str(code), *filter(None, [os.environ.get("PYTHONPATH")])]
     return {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
-
-
-def free_ports(count: int = _BLOCK) -> int:
-    """Return the first of `count` consecutive free ports on 127.0.0.1.
-
-    The block is reserved, because the tests of other workers search at the same time.
-    """
-    candidates = list(range(_FIRST_PORT, _LAST_PORT, max(count, _BLOCK)))
-    random.shuffle(candidates)
-    for first in candidates:
-        with contextlib.ExitStack() as probes:
-            reservation = probes.enter_context(socket.socket(socket.AF_UNIX))
-            try:
-                reservation.bind(f"\0penncloud-tests-{first}")
-                for port in range(first, first + count):
-                    probe = probes.enter_context(socket.socket())
-                    probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            _reservations.append(reservation.dup())
-            if len(_reservations) > _MAX_RESERVATIONS:
-                _reservations.pop(0).close()
-            return first
-    raise AssertionError("no free ports")
 
 
 class CommandFailed(AssertionError):
@@ -96,8 +67,7 @@ class RunningCluster:
         """Start the cluster and wait until it is ready."""
         for attempt in range(3):
             if not self._ports:
-                first = free_ports()
-                self._ports = [f"--base-port={first}", f"--smtp-port={first + _BLOCK - 1}"]
+                self._ports = port_options(free_base_port())
             try:
                 self._up(stdin)
             except CommandFailed as failed:
@@ -129,8 +99,7 @@ class RunningCluster:
 
     def join(self, token: str, *options: str, expect: int | None = 0) -> str:
         """Join a cloud with this directory, on free ports unless `options` has others. Return the output."""
-        first = free_ports()
-        ports = [f"--base-port={first}", f"--smtp-port={first + _BLOCK - 1}"]
+        ports = port_options(free_base_port())
         join = ["join", token, "--detach", "--no-systemd", f"--timeout={PATIENCE_S}", *ports]
         done = self.command(
             [*join, f"--data={self.layout.root}", *options], expect=expect, timeout_s=2 * PATIENCE_S

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from tests.harness.torture.network import NamespaceNetwork
 from tests.long import IS_LONG
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import RunningCluster
+from tests.processes.ports import SMTP_OFFSET, free_base_port, port_options
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -32,9 +33,9 @@ class Machine(RunningCluster):
     def __init__(self, directory, host, prefix):
         super().__init__(directory)
         self.host, self.prefix = host, prefix
-        first = free_ports()
-        self.port, self.smtp_port = first, first + 29
-        self.options = [f"--host={host}", f"--base-port={first}", f"--smtp-port={first + 29}"]
+        first = free_base_port()
+        self.port, self.smtp_port = first, first + SMTP_OFFSET
+        self.options = [f"--host={host}", *port_options(first)]
 
     def run(self, *arguments, stdin="", expect=0, prefix=()):
         """Return the output and the errors of a command."""

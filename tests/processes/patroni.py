@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.processes.postgres import BINARIES
 from tests.waiting import PATIENCE_S, wait_until
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import psycopg
 
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 # Newest version first.

@@ -16,7 +16,8 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from penncloud.platform.process import end_with_parent
-from tests.processes.cluster import ROOT, free_ports
+from tests.processes.cluster import ROOT
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 PROGRAM = shutil.which("weed", path=f"{os.environ['PATH']}:{ROOT}/.venv/seaweedfs/bin")

@@ -18,7 +18,8 @@ from penncloud.deploy.topology import remove_server
 from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
 from tests.long import long_test
-from tests.processes.cluster import RunningCluster, free_ports, program_environment
+from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.test_upgrade import RELEASE
 from tests.processes.user import RequestFailed, User
@@ -87,7 +88,7 @@ class JoinTests(SynchronousTestCase):
         token, second = first.invite(), self.machine()
         before = [node["id"] for node in first.status["nodes"]]
         self.assertIn("The token is still valid", second.join(token, "--timeout=0", expect=1))
-        port = free_ports()
+        port = free_base_port()
         join = ["join", token, f"--data={second.layout.root}", "--no-systemd", "--no-single"]
         with subprocess.Popen(
             [
@@ -132,10 +133,10 @@ class JoinTests(SynchronousTestCase):
     def test_cluster_of_the_previous_release(self):
         code = Path(self.mktemp()).absolute()
         shutil.unpack_archive(RELEASE, code)
-        first, port = self.machine(), free_ports()
+        first, port = self.machine(), free_base_port()
         old = [sys.executable, "-P", "-m", "penncloud.cli"]
         data, options = f"--data={first.layout.root}", {"env": program_environment(code)}
-        up = ["up", "--detach", data, f"--base-port={port}", f"--smtp-port={port + 29}"]
+        up = ["up", "--detach", data, *port_options(port)]
         subprocess.run([*old, *up], check=True, capture_output=True, **options)
         alice = self.user(first)
         alice.sign_up(PASSWORD)
@@ -156,7 +157,9 @@ class JoinTests(SynchronousTestCase):
         public = TestAuthority(self.mktemp()).issue("imap", "public")
         keys = {"tls_cert": public.certificate, "tls_key": public.key}
         settings = [f"--set={role}.{key}={keys[key]}" for role in ("imap", "smtp") for key in keys]
-        first = self.cloud("--single", *settings, f"--set=lb.imaps_port={(secure := free_ports())}")
+        first = self.cloud(
+            "--single", *settings, f"--set=lb.imaps_port={(secure := free_ports(1))}"
+        )
         self.user(first).sign_up(PASSWORD)
         second, _ = self.join(first, "--host=127.0.0.2")
         for node_id in ("imap-1", "smtp-1"):

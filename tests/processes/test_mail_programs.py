@@ -12,7 +12,8 @@ from imapclient.exceptions import IMAPClientAbortError
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.cluster_file import ServerEntry
-from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster, free_ports
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S
 
 PASSWORD = "correct horse battery"

@@ -15,7 +15,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.lockfile import DirectoryLock
 from tests.certificates import TestAuthority
 from tests.long import IS_LONG
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_ports
 from tests.processes.role_process import (
     ROLES,
     start_role,

@@ -32,7 +32,7 @@ from penncloud.store.wire.messages import (
 from penncloud.store.wire.replies import ReplyDecoder
 from penncloud.store.wire.requests import encode_request
 from tests.long import long_test
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.processes.role_process import RoleProcess
 
 # Enough rows for all tablets.

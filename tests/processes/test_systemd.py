@@ -11,7 +11,8 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.long import long_test
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -96,8 +97,8 @@ class SystemdTests(SynchronousTestCase):
     def test_single(self) -> None:
         """`install --single` runs a cloud in one process that `penncloud up --single` has created."""
         machine, data = self.machine, "/srv/cloud"
-        first = free_ports(30)
-        ports = [f"--base-port={first}", f"--smtp-port={first + 29}"]
+        first = free_base_port()
+        ports = port_options(first)
         up = ["penncloud", "up", "--single", "--detach", f"--data={data}", *ports]
         machine.run(*up, timeout_s=PATIENCE_S)
         machine.run("penncloud", "kv", "put", "row", "col", "value", f"--data={data}")

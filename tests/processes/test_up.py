@@ -13,7 +13,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy import fork_client
 from penncloud.deploy.processes import find_orphans
 from tests.long import long_test
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_base_port, free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -179,7 +180,7 @@ class UpTests(SynchronousTestCase):
     def test_port_in_use(self) -> None:
         """If a port is in use, no servers are started."""
         cluster = self.create_cluster()
-        first = free_ports()
+        first = free_base_port()
         with socket.create_server(("127.0.0.1", first)):
             up = ["up", "--detach", f"--data={cluster.layout.root}", f"--base-port={first}"]
             result = cluster.command(up, expect=None)
@@ -196,7 +197,7 @@ class UpTests(SynchronousTestCase):
         cluster.layout.create()
         # A file instead of the data directory.
         (cluster.layout.root / "storage-2").write_bytes(b"")
-        first = free_ports()
+        first = free_base_port()
         ports = [f"--base-port={first}", f"--smtp-port={first + 9}"]
         up = ["up", "--detach", f"--data={cluster.layout.root}", *ports]
         # With a prefix, the command is a new program instead of a fork.

@@ -27,7 +27,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.long import IS_LONG
-from tests.processes.cluster import ROOT, RunningCluster, free_ports
+from tests.processes.cluster import ROOT, RunningCluster
+from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -164,7 +165,7 @@ class UpgradeTests(SynchronousTestCase):
             self.addCleanup(machine.kill)
 
     def create_machines(self) -> list[Machine]:
-        first_port = free_ports()
+        first_port = free_ports(20)
         ports = {role: first_port + index for index, role in enumerate((*MACHINES[1], "imap"))}
         numbers = range(1, len(MACHINES) + 1)
         cluster = {

@@ -20,7 +20,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.long import long_test
-from tests.processes.cluster import ROOT, free_ports, program_environment
+from tests.processes.cluster import ROOT, program_environment
+from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
 from tests.processes.test_upgrade import ATTEMPT_S, PASSWORD, RELEASE, STORE, Load
 from tests.processes.user import RequestFailed, User
@@ -120,7 +121,7 @@ class ClusterUpgradeTests(SynchronousTestCase):
         shutil.copytree(ROOT / "static/vendor", self.release / "static/vendor")
         authority = TestAuthority(str(directory))
         authority.issue("admin", "admin")
-        self.ports = dict(zip((*ROLES, "balanced imap"), itertools.count(free_ports())))
+        self.ports = dict(zip((*ROLES, "balanced imap"), itertools.count(free_ports(20))))
         self.hosts = [Host(number, directory, authority, self.ports) for number in (1, 2, 3)]
         for host in self.hosts:
             self.addCleanup(host.stop, subprocess.Popen.kill)

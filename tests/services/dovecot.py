@@ -12,7 +12,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 PROGRAM = shutil.which("dovecot", path=f"{os.environ.get('PATH', '')}:/usr/sbin")

@@ -12,7 +12,7 @@ import urllib.request
 from pathlib import Path
 
 from tests.certificates import TestAuthority
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 MISSING = "" if shutil.which("pebble") else "Pebble is not installed"

@@ -16,7 +16,7 @@ from pathlib import Path
 from attrs import frozen
 
 from tests.certificates import TestAuthority
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 USER, PASSWORD = "alice", "correct horse"
@@ -99,7 +99,7 @@ class Postfix:
         # Postfix's own user must be able to enter the directory.
         self.path = path = Path(tempfile.mkdtemp(prefix="postfix-"))
         path.chmod(0o755)
-        self.ports = {name: port for port, name in enumerate(services, free_ports())}
+        self.ports = {name: port for port, name in enumerate(services, free_ports(len(services)))}
         authority = TestAuthority(str(path))
         authority.issue("smtp", "smtp-1", "127.0.0.1")
         self.authority = authority.out / "ca.pem"

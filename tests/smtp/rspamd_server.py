@@ -12,7 +12,7 @@ import tempfile
 from http.client import HTTPConnection
 from pathlib import Path
 
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S, wait_until
 
 PROGRAM = shutil.which("rspamd")

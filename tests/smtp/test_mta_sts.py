@@ -17,7 +17,7 @@ from penncloud.services.mail.sts_policies import Policy, parse_policy, parse_rec
 from penncloud.smtp.mta_sts import FETCH_TIMEOUT_S, PolicyFinder
 from penncloud.smtp.relay import Relay
 from tests.certificates import TestAuthority
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
 from tests.smtp.fake_servers import ScriptedMailServer, reactor

@@ -22,7 +22,7 @@ from penncloud.smtp.client import Reply, Transaction
 from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.signer import Signer
 from tests.certificates import TestAuthority
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
 from tests.smtp import postfix
@@ -155,7 +155,7 @@ class AiosmtpdTests(SendingCase):
     def start(self, offers: list[str] | None = None, **options: Any) -> int:
         self.handler = Handler(offers)
         self.patch(logging.getLogger("mail.log"), "disabled", True)
-        port = free_ports()
+        port = free_ports(1)
         server = Controller(
             self.handler,
             "127.0.0.1",

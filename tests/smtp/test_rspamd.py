@@ -21,7 +21,7 @@ from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed
 from penncloud.smtp.spam_training import SpamTrainer
 from penncloud.smtp.submission import SubmissionService, UserDelivery
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
 from tests.smtp.rspamd_server import GTUBE, MISSING, shared_server

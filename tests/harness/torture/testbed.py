@@ -20,21 +20,20 @@ from twisted.internet.defer import gatherResults
 from penncloud.deploy.configuration import to_toml
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import CHILD_MODULE, server_launch
-from penncloud.deploy.topology import Server, is_port_free
+from penncloud.deploy.topology import Server
 from penncloud.platform import config
-from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.supervisor import Launch, RestartPolicy, SupervisedProcess
 from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture import clock_skew
 from tests.harness.torture.network import LoopbackNetwork, Network
 from tests.harness.torture.tmpfs import TmpfsDisks, unmount
+from tests.processes.ports import free_ports
 
 Role = Literal["coordinator", "storage"]
 
-# Ports on separate hosts. If all servers share one host, free ports of the range are used.
+# Ports on separate hosts. If all servers share one host, free ports are used.
 _PORTS: Final[dict[Role, int]] = {"coordinator": 8600, "storage": 8700}
-_SEARCH: Final = range(27_000, 28_000)
 # Like an agent's policy, with shorter delays.
 _PACE: Final = RestartPolicy(
     restart_first_s=0.25, restart_longest_s=2.0, steady_s=10.0, stop_wait_s=10.0
@@ -135,14 +134,12 @@ class Testbed:
             "coordinator": self._size.coordinators,
             "storage": self._size.storages,
         }
-        shared = iter(port for port in _SEARCH if is_port_free("127.0.0.1", port))
         one_host = isinstance(self._network, LoopbackNetwork)
         servers = []
         for role, count in counts.items():
+            first = free_ports(count) if one_host else 0
             for number in range(1, count + 1):
-                port = next(shared, 0) if one_host else _PORTS[role]
-                if not port:
-                    raise ConfigurationError(f"no free port in {_SEARCH}")
+                port = first + number - 1 if one_host else _PORTS[role]
                 servers.append(Server(role, f"{role}-{number}", port))
         return servers
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import io
 import random
-import socket
 import time
 from pathlib import Path
 
@@ -53,6 +52,7 @@ from penncloud.store.coordinator.records import ReadRecords, WriteRecord
 from tests.certificates import TestAuthority
 from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk
+from tests.processes.ports import free_ports
 
 DAY = 86400
 PASSWORD = "four unrelated words here"
@@ -60,12 +60,6 @@ PASSWORD = "four unrelated words here"
 
 async def _at_once(function, *arguments):
     return function(*arguments)
-
-
-def _free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 class Cloud(TestCase):
@@ -77,7 +71,7 @@ class Cloud(TestCase):
         self.ahead_s = 0
         self.seed = 0
         self.first = Layout.at(self.mktemp())
-        servers = (Server("coordinator", "coordinator-1", _free_port()),)
+        servers = (Server("coordinator", "coordinator-1", free_ports(1)),)
         self.topology = Topology("penncloud", "127.0.0.1", "", 1, servers)
         await ensure_certificates(self.environment(), self.first, self.topology)
         self.addresses = self.topology.coordinators
@@ -155,7 +149,7 @@ class JoinTests(Cloud):
         """A token gives certificates for the machine's own keys, which the cloud accepts."""
         await self.admin.write_record("configuration", b"settings", 0)
         admission = Admission(self.environment(), await self.token())
-        closed = _free_port()
+        closed = free_ports(1)
         checked = await admission.check("", [self.node.port, closed])
         self.assertEqual((checked.seen_host, checked.unreachable), ("127.0.0.1", [closed]))
         layout = Layout.at(self.mktemp())
@@ -211,7 +205,7 @@ class JoinTests(Cloud):
 
         self.assertIn("does not know this token", await check(secret=bytes(16)))
         self.assertIn("for another cloud", await check(pin=bytes(32)))
-        self.assertIn("firewall", await check(coordinators=(f"127.0.0.1:{_free_port()}",)))
+        self.assertIn("firewall", await check(coordinators=(f"127.0.0.1:{free_ports(1)}",)))
         self.assertNotIn(
             token.secret.hex().encode(), (await self.admin.read_records(""))[RECORD].value
         )
@@ -344,7 +338,7 @@ class RenewalTests(Cloud):
 
     async def test_authority_follows_the_coordinator(self):
         """A new member has the key and admits machines. It is deleted with the coordinator."""
-        server = Server("coordinator", "coordinator-201", _free_port())
+        server = Server("coordinator", "coordinator-201", free_ports(1))
         layout, topology = await self.join(server)
         await self.coordinator(layout, server, topology.coordinators)
         while server.id not in self.node.raft.membership.everyone:
@@ -417,7 +411,7 @@ class RotationTests(Cloud):
     async def test_all_machines(self):
         """Machines with and without a coordinator get the new root. A failed rotation is continued."""
         self.broken = []
-        server = Server("coordinator", "coordinator-201", _free_port())
+        server = Server("coordinator", "coordinator-201", free_ports(1))
         machines = [(self.first, self.topology), await self.join(server), await self.join()]
         await self.coordinator(machines[1][0], server, machines[1][1].coordinators)
         for machine in machines:

@@ -25,7 +25,7 @@ from penncloud.store.raft.log import RaftLog
 from penncloud.store.table import Unavailable
 from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 
 reactor: Any = real_reactor
 

@@ -19,7 +19,7 @@ from penncloud.store.coordinator.node import CoordinatorNode
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.node import StorageNode
 from penncloud.store.table import PutCell, Table
-from tests.processes.cluster import free_ports
+from tests.processes.ports import free_ports
 from tests.store.table_contract import TableContract
 
 SERVERS = 3
