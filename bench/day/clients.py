@@ -14,9 +14,12 @@ from typing import Final
 from urllib.parse import urlencode
 
 from bench.day import history
+from penncloud.platform.http_server import IDLE_S
 
 HOST: Final = "127.0.0.1"
 _LINE_BYTES: Final = 1024 * 1024
+# A request on an older connection could arrive while the server closes it (RFC 9112, 9.5).
+_MAX_IDLE_S: Final = IDLE_S - 5
 _ETAG: Final = b'<d:propfind xmlns:d="DAV:"><d:prop><d:getetag/></d:prop></d:propfind>'
 _LISTING: Final = (
     b'<d:propfind xmlns:d="DAV:" xmlns:oc="http://owncloud.org/ns"><d:prop><d:resourcetype/>'
@@ -49,7 +52,7 @@ class HttpClient:
         self._port = port
         self.headers = {"Host": f"localhost:{port}", **headers}
         self.cookies: dict[bytes, bytes] = {}
-        self._idle: list[_Streams] = []
+        self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter, float]] = []
 
     async def request(
         self,
@@ -81,13 +84,13 @@ class HttpClient:
             writer.close()
             raise
         self.cookies.update(re.findall(rb"(?i)\nset-cookie: ([^=]+)=([^;\r]*)", head))
-        self._idle.append((reader, writer))
+        self._idle.append((reader, writer, time.monotonic()))
         return b"".join(chunks)
 
     async def _connection(self) -> _Streams:
         while self._idle:
-            reader, writer = self._idle.pop()
-            if not reader.at_eof():
+            reader, writer, since = self._idle.pop()
+            if not reader.at_eof() and time.monotonic() - since < _MAX_IDLE_S:
                 return reader, writer
             writer.close()
         return await asyncio.open_connection(HOST, self._port, limit=_LINE_BYTES)
