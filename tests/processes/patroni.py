@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
@@ -52,8 +53,8 @@ class PatroniCluster:
         )
         for name in NODES:
             self.start_node(name)
-        wait_until(lambda: len(self._members()) == 3, "no cluster", PATIENCE_S, look_s=0.5)
-        wait_until(self._has_standby, "no synchronous standby", PATIENCE_S, look_s=0.5)
+        self._wait_until(lambda: len(self._members()) == 3, "no cluster")
+        self._wait_until(self._has_standby, "no synchronous standby")
 
     @property
     def url(self) -> str:
@@ -134,6 +135,27 @@ class PatroniCluster:
     @property
     def leader(self) -> str:
         return next((name for name, role in self._members().items() if role == "leader"), "")
+
+    def kill_leader(self) -> str:
+        """Kill the leader, and return its name."""
+        # Patroni promotes no other server than the synchronous standby.
+        self._wait_until(
+            lambda: bool(self.leader) and self._has_standby(), "no leader with standby"
+        )
+        self.kill(name := self.leader)
+        return name
+
+    def wait_for_successor(self, killed: str) -> None:
+        self._wait_until(lambda: self.leader not in ("", killed), f"no successor of {killed}")
+
+    def _wait_until(self, condition: Callable[[], bool], problem: str) -> None:
+        wait_until(condition, lambda: f"{problem}\n{self._log_ends()}", PATIENCE_S, look_s=0.5)
+
+    def _log_ends(self) -> str:
+        logs = sorted(Path(self._directory).glob("*.log"))
+        return "".join(
+            f"-- {log.name}\n{log.read_text('utf-8', 'replace')[-3000:]}" for log in logs
+        )
 
     def kill(self, name: str) -> None:
         """Kill Patroni and its PostgreSQL server, as if the machine had lost power."""

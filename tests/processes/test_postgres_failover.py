@@ -73,6 +73,7 @@ class FailoverTests(TestCase):
 
         # A time in the future, which is replaced when the new leader has worked for a while.
         stop_at = [time.monotonic() + 600]
+        self.addCleanup(stop_at.insert, 0, 0.0)
         writers = [
             Writer(lambda number: alice.post_chat(number, f"message-{number}"), stop_at),
             Writer(self.uploader(cluster), stop_at),
@@ -86,11 +87,9 @@ class FailoverTests(TestCase):
         users = self.start_users(environment, table, checked, stop_at)
 
         await self.sleep(5)
-        killed = await in_thread(lambda: postgres.leader)
+        killed = await in_thread(postgres.kill_leader)
         killed_at = time.monotonic()
-        await in_thread(postgres.kill, killed)
-        while await in_thread(lambda: postgres.leader) in ("", killed):
-            await self.sleep(0.5)
+        await in_thread(postgres.wait_for_successor, killed)
         await table.put(b"after", b"failover", b"", deadline_s=OUTAGE_S)
         outage_s = time.monotonic() - killed_at
         self.assertLess(outage_s, OUTAGE_S)
