@@ -114,7 +114,8 @@ class SyncClient(HttpClient):
         self._name = name
         self._root = f"/remote.php/dav/files/{name}/"
         self._etag = b""
-        self._uploaded: list[str] = []  # since the last poll began
+        # The uploads that have ended since the last poll began, each with an ETag from before it.
+        self._uploaded: dict[str, bytes] = {}
         self._latest: tuple[str, bytes] | None = None  # path and digest
 
     async def connect(self) -> None:
@@ -126,13 +127,12 @@ class SyncClient(HttpClient):
 
     async def poll(self) -> list[str]:
         """Ask for the ETag of the main folder. Return the paths of the uploads that have changed it."""
-        uploaded, self._uploaded = self._uploaded, []
-        before = self._etag
+        uploaded, self._uploaded = self._uploaded, {}
         etag = find(rb"getetag>([^<]+)<", await self._propfind("", _ETAG, depth=0))
-        if uploaded and etag == before:
+        if etag in uploaded.values():
             raise WrongAnswer("an upload has not changed the ETag")
         self._etag = etag
-        return uploaded
+        return list(uploaded)
 
     async def discover(self, path: str) -> None:
         """List each folder on the way to a changed file."""
@@ -146,9 +146,7 @@ class SyncClient(HttpClient):
         headers = {"X-OC-Mtime": str(int(time.time())), "OC-Checksum": f"SHA1:{digest.hexdigest()}"}
         before = self._etag
         await self.request("PUT", self._root + path, content, headers, status=201)
-        # A poll at the same time may have seen it already.
-        if self._etag == before:
-            self._uploaded.append(path)
+        self._uploaded[path] = before
         self._latest = path, digest.digest()
 
     async def download(self, number: int) -> None:
