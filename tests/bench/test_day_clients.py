@@ -1,4 +1,5 @@
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -34,9 +35,15 @@ async def poll_after_overlapping_upload(client):
     return await client.poll()
 
 
+def run(coroutine):
+    # After a journey, Playwright's event loop occupies the main thread.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(asyncio.run, coroutine).result()
+
+
 class SyncClientTests(SynchronousTestCase):
     def test_a_poll_may_see_an_upload_and_be_answered_after_it(self):
-        self.assertEqual(asyncio.run(poll_after_overlapping_upload(SlowAnswers(1))), ["a"])
+        self.assertEqual(run(poll_after_overlapping_upload(SlowAnswers(1))), ["a"])
 
     def test_an_upload_has_to_change_the_etag(self):
-        self.assertRaises(WrongAnswer, asyncio.run, poll_after_overlapping_upload(SlowAnswers(0)))
+        self.assertRaises(WrongAnswer, run, poll_after_overlapping_upload(SlowAnswers(0)))
