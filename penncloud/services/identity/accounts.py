@@ -54,6 +54,8 @@ API_TOKEN_PREFIX: Final = b"token/"
 LOGINS: Final = b"logins"
 TRUSTED_DEVICES: Final = b"trusted-devices"
 PENDING_LOGINS: Final = b"pending-logins"
+# Gets a new random value at each revocation. A connection that was opened with another value has to end.
+REVOKED: Final = b"revoked"
 RESET_LINK_S: Final = 24 * 3600.0
 _RESET: Final = b"reset"
 ACCOUNT: Final = b"account"
