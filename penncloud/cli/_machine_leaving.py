@@ -33,6 +33,7 @@ from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.deploy.topology import Topology
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
@@ -397,11 +398,11 @@ def _stop(layout: Layout, *, disable: bool) -> None:
 
 
 def _penncloud(command: str, layout: Layout, *options: str) -> list[str]:
-    return [sys.executable, "-m", "penncloud.cli", command, f"--data={layout.root}", *options]
+    return python_command("penncloud.cli", command, f"--data={layout.root}", *options)
 
 
 def _run(command: list[str]) -> None:
     """Run a command, which prints its own errors."""
     sys.stdout.flush()
-    if subprocess.run(command, check=False).returncode != 0:
+    if subprocess.run(command, env=child_environment(os.environ), check=False).returncode != 0:
         raise PennCloudError(f"this step has failed: {shlex.join(command)}")

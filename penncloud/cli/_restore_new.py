@@ -7,10 +7,10 @@ settings and its public address when it has the data.
 from __future__ import annotations
 
 import argparse
+import os
 import shlex
 import shutil
 import subprocess
-import sys
 from collections.abc import Callable
 from typing import Final
 
@@ -21,6 +21,7 @@ from penncloud.deploy.topology import PORT_OPTIONS, is_port_free
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.python_children import child_environment, python_command
 
 _OPTIONS: Final = ("host", "advertise", "base_port", "smtp_port", "single", "set")
 _ALL_ADDRESSES: Final = ("0.0.0.0", "::")
@@ -155,7 +156,8 @@ def _ports(arguments: argparse.Namespace, setup: SavedSetup) -> dict[str, int]:
 def _penncloud(*arguments: str) -> str:
     """Run a command and return its output. Raises StepFailed."""
     done = subprocess.run(
-        [sys.executable, "-m", "penncloud.cli", *arguments],
+        python_command("penncloud.cli", *arguments),
+        env=child_environment(os.environ),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import getpass
+import os
 import re
 import shlex
 import subprocess
@@ -39,6 +40,7 @@ from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.platform.typed_text import read_password
 from penncloud.services.base.addresses import BadAddress, ascii_domain
 from penncloud.services.cloud import Cloud
@@ -337,12 +339,14 @@ def _is_running(layout: Layout) -> bool:
 
 
 def _penncloud(*arguments: str, stdin: str = "") -> None:
-    _run([sys.executable, "-m", "penncloud.cli", *arguments], stdin)
+    _run(python_command("penncloud.cli", *arguments), stdin)
 
 
 def _run(command: list[str], stdin: str = "") -> None:
     """Run a command, which prints its own errors. Raises SetupFailed."""
-    if subprocess.run(command, input=f"{stdin}\n", text=True, check=False).returncode != 0:
+    variables = child_environment(os.environ)
+    done = subprocess.run(command, input=f"{stdin}\n", text=True, env=variables, check=False)
+    if done.returncode != 0:
         raise SetupFailed("this step failed; correct the problem and run the same command again")
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sys
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -15,6 +14,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.services.backup_plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 
@@ -30,7 +30,7 @@ class BackupProcess(ProcessProtocol):
     def __init__(self, environment: Environment, options: Sequence[str]) -> None:
         self._reactor = environment.reactor
         self._command = [
-            *(sys.executable, "-m", "penncloud.cli", "backup-plan", "run"),
+            *python_command("penncloud.cli", "backup-plan", "run"),
             *(f"--parent={environment.pid}", *options),
         ]
         self._run = BackupRun(False, "the agent was restarted during the backup")
@@ -43,7 +43,9 @@ class BackupProcess(ProcessProtocol):
 
     async def _wait(self, connection: RpcProtocol, call: RunBackupPlan) -> BackupRun:
         if call.may_start and not self._run.is_running:
-            self._reactor.spawnProcess(self, self._command[0], self._command, env=os.environ)
+            self._reactor.spawnProcess(
+                self, self._command[0], self._command, env=child_environment(os.environ)
+            )
             self._run, self._errors = BackupRun(True), b""
             self._limit = self._reactor.callLater(MAX_RUN_S, self._kill)
         if self._run.is_running:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import socket
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
@@ -19,6 +18,7 @@ from penncloud.deploy.processes import server_launch, spawn
 from penncloud.deploy.topology import Server
 from penncloud.platform.config import Agent
 from penncloud.platform.process import adopting_orphans
+from penncloud.platform.python_children import python_command
 from penncloud.platform.supervisor import (
     ChildProcess,
     Launch,
@@ -115,7 +115,7 @@ class ForkServer:
                 self._reactor,
                 self._layout,
                 "fork-server",
-                [sys.executable, "-m", MODULE, str(os.getpid()), _PADDING],
+                python_command(MODULE, str(os.getpid()), _PADDING),
                 ended,
                 descriptors={CHANNEL_FD: other.fileno()},
             )

@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import site
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -17,10 +15,10 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-import penncloud
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.platform.supervisor import ChildProcess, Launch, ProcessExit, Signal
 
 CHILD_MODULE: Final = "penncloud.deploy.child"
@@ -36,20 +34,6 @@ _log = Logger()
 
 
 # -- starting ----------------------------------------------------------------------------------------
-
-
-def child_environment(variables: Mapping[str, str]) -> dict[str, str]:
-    """Return the environment of a child process, which has another working directory.
-
-    Adds the directory of this package to PYTHONPATH if it is not installed.
-    """
-    paths = [
-        os.path.abspath(part) for part in variables.get("PYTHONPATH", "").split(os.pathsep) if part
-    ]
-    package = str(Path(penncloud.__file__).parent.parent.absolute())
-    if package not in paths and package not in site.getsitepackages():
-        paths.insert(0, package)
-    return {**variables, "PYTHONPATH": os.pathsep.join(paths)} if paths else dict(variables)
 
 
 class _ServerProtocol(ProcessProtocol):
@@ -135,9 +119,7 @@ def server_launch(
     def launch(ended: Callable[[ProcessExit], None]) -> ChildProcess:
         arguments = [
             *prefix,
-            sys.executable,
-            "-m",
-            module,
+            *python_command(module),
             str(os.getpid()),
             str(layout.log(server.id)),
             f"penncloud-{server.role}",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from typing import TYPE_CHECKING, cast
 
 from msgspec.structs import replace
@@ -12,6 +11,7 @@ from prometheus_client import CollectorRegistry
 from penncloud.deploy.processes import WORKER_MODULE
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
+from penncloud.platform.python_children import python_command
 from penncloud.platform.resources import worker_count
 from penncloud.rpc.registration import MailStatus
 from penncloud.taps._options import RoleOptions, role_options
@@ -49,7 +49,7 @@ def create_server(options: RoleOptions) -> RoleServer:
         dns = DnsClient(configured_resolver(environment.reactor, resolver))
         request_server: RequestServer
         if count:
-            command = [sys.executable, "-m", WORKER_MODULE, str(os.getpid()), cluster.reactor]
+            command = python_command(WORKER_MODULE, str(os.getpid()), cluster.reactor)
             request_server = WorkerPool(
                 environment.reactor,
                 cluster,

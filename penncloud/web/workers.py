@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
@@ -35,6 +34,7 @@ from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import descriptor_of, hold_port, port_of
 from penncloud.platform.metrics import Family
+from penncloud.platform.python_children import child_environment
 from penncloud.platform.supervisor import (
     GRACE_S,
     ChildProcess,
@@ -367,12 +367,11 @@ class WorkerPool:
             worker.is_serving = False
             ended(status)
 
-        path = os.pathsep.join(os.path.abspath(entry) for entry in sys.path if entry)
         transport = self._reactor.spawnProcess(
             _WorkerProtocol(configuration, reported, exited),
             self._command[0],
             self._command,
-            env={**os.environ, "PYTHONPATH": path},
+            env=child_environment(os.environ),
             childFDs={0: "w", 1: "r", 2: "r", LISTENING_FD: descriptor_of(self._listening)},
         )
         return _ChildProcess(transport)

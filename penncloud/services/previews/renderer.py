@@ -17,10 +17,13 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.previews.render_child import CANNOT_RENDER, HAS_PASSWORD, TOO_LARGE
 
 _CHILD: Final = "penncloud.services.previews.render_child"
+# What Python needs to find its modules. Other environment variables can contain secrets.
+_VARIABLES: Final = ("HOME", "PYTHONHOME", "PYTHONPATH", "PYTHONUSERBASE")
 # Of each frontend process. A page with pictures can request many at a time.
 _PROCESSES: Final = 2
 _MAX_WAITING: Final = 500
@@ -70,13 +73,12 @@ class Renderer:
 
     async def _render(self, kind: Kind, path: str, content: AsyncGenerator[bytes, None]) -> bytes:
         child = _ChildProtocol()
-        modules = os.pathsep.join(os.path.abspath(entry) for entry in sys.path if entry)
-        # The environment of this process can contain secrets.
+        variables = {name: os.environ[name] for name in _VARIABLES if name in os.environ}
         self._reactor.spawnProcess(
             child,
             sys.executable,
-            [sys.executable, "-m", _CHILD, kind, path.encode()],
-            env={"PYTHONPATH": modules},
+            [*python_command(_CHILD, kind), path.encode()],
+            env=child_environment(variables),
         )
         timeout = self._reactor.callLater(_TIMEOUT_S, child.kill)
         try:

@@ -21,6 +21,7 @@ from twisted.internet.protocol import ProcessProtocol
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import DiskError, DiskFull, PennCloudError
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.merge_job import InputDamaged, Merged, MergeFailed, MergeJob, MergeRequest
 
@@ -49,12 +50,11 @@ class ProcessMerger:
             raise ChildFailed("the server is stopping")
         request = msgspec.msgpack.encode(MergeRequest(self._directory, job))
         self._child = _ChildProtocol(request)
-        path = os.pathsep.join(os.path.abspath(entry) for entry in sys.path if entry)
         self._reactor.spawnProcess(
             self._child,
             sys.executable,
-            [sys.executable, "-m", _CHILD],
-            env={**os.environ, "PYTHONPATH": path},
+            python_command(_CHILD),
+            env=child_environment(os.environ),
         )
         try:
             data = await self._child.result
