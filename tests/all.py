@@ -1,11 +1,14 @@
-"""All tests, in an order that keeps the processor busy: `trial --jobs=4 tests.all`.
+"""All tests but the disasters, in an order that keeps the processor busy: `trial --jobs=4 tests.all`.
 
 Tests with real servers mostly wait, so they are spread among those that compute. The journeys stay
 together, because they share clusters. The run ends with short tests, so that no worker is left alone.
 """
 
-from twisted.trial._asyncrunner import _iterateTests
-from twisted.trial.runner import TestLoader, TestSuite
+from itertools import filterfalse
+
+from twisted.trial.runner import TestSuite
+
+from tests.disasters import every_test, is_disaster
 
 _WAITING = (
     "tests.processes.",
@@ -27,7 +30,7 @@ _SHARE = 0.8
 
 def test_suite():
     journeys, waiting, others = [], [], []
-    for test in _iterateTests(TestLoader().loadByName("tests", recurse=True)):
+    for test in filterfalse(is_disaster, every_test()):
         if test.id().startswith("tests.journeys."):
             journeys.append(test)
         else:

@@ -6,12 +6,10 @@ import sys
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import long_test
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import program_environment
 
 
-@long_test
 class DayTests(SynchronousTestCase):
     def check(self, setup):
         sizes = ["--users=4", "--messages=60", "--files=250"]

@@ -17,7 +17,6 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.documentation.commands import commands, shell_lines
 from tests.documentation.generated import DOCS, PAGES
-from tests.long import long_test
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S
 
@@ -186,20 +185,16 @@ class ScriptTests(SynchronousTestCase):
         script = f"/opt/checkout/tests/documentation/{name}"
         machine.run("env", f"PATIENCE_S={PATIENCE_S}", "bash", script, timeout_s=10 * PATIENCE_S)
 
-    @long_test
     def test_local_cluster(self) -> None:
         self.run_script(
             "local_cluster.sh", "curl", "nextcloudcmd", "openssl", "rclone", "rsync", "slowhttptest"
         )
 
-    @long_test
     def test_server(self) -> None:
         self.run_script("server.sh", "curl", "rsync")
 
-    @long_test
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")
 
-    @long_test
     def test_benchmarks(self) -> None:
         self.run_script("benchmarks.sh", "dovecot", "nginx", "postfix", "rclone")

@@ -11,7 +11,6 @@ from penncloud.services.mail.queue import Item, Recipient
 from penncloud.store.placement.tablets import row_hash
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
-from tests.long import long_test
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -71,7 +70,6 @@ class ServersJourney(Journey):
         )
         self.check_page(admin)
 
-    @long_test
     def test_coordinators_are_stopped_and_started(self) -> None:
         """The cluster works with two of three. Without a majority, the states are marked as stale, and the
         missing ones can be started from the same page."""

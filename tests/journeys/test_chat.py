@@ -6,7 +6,6 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.journey import PASSWORD, Journey
-from tests.long import long_test
 from tests.web.api.case import basic
 
 _OFFLINE = "ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"
@@ -133,7 +132,6 @@ class ChatJourney(Journey):
         for page in (carl, dora):
             expect(texts(page)).to_have_text(["joined", "The freezer is warm", "first"])
 
-    @long_test
     def test_typing_goes_to_the_field(self):
         """After a click on a message, the letters of a sentence must not pin, edit and delete it."""
         idris = self.meet("idris")[0].page
@@ -148,7 +146,6 @@ class ChatJourney(Journey):
         idris.keyboard.type("really")
         expect(field(idris)).to_have_value("really")
 
-    @long_test
     def test_another_tab_sends_what_a_closed_one_has_left(self):
         (visitor,) = self.meet("jens")
         other = visitor.context.new_page()
@@ -160,7 +157,6 @@ class ChatJourney(Journey):
             other.close()
         expect(texts(visitor.page)).to_have_text(["left behind"])
 
-    @long_test
     def test_enter_chooses_what_was_meant(self):
         (visitor,) = self.meet("kasimir")
         kasimir = visitor.page
@@ -186,7 +182,6 @@ class ChatJourney(Journey):
         expect(kasimir.get_by_role("heading", level=1)).to_contain_text("lorenz")
         expect(kasimir.get_by_role("heading", level=1)).not_to_contain_text("moritz")
 
-    @long_test
     def test_reactions_pins_links_and_refusals(self):
         visitor, other = self.meet("emil", "fritz")
         emil, fritz = visitor.page, other.page
@@ -224,7 +219,6 @@ class ChatJourney(Journey):
         fritz.goto(self.origin(other) + link)
         expect(fritz.locator(".side-panel .is-linked", has_text="reply 31.")).to_be_in_viewport()
 
-    @long_test
     def test_history_loads_without_jumps_in_a_bounded_list(self):
         visitor, other = self.meet("gerd", "hugo")
         gerd, hugo = visitor.page, other.page
@@ -261,7 +255,6 @@ class ChatJourney(Journey):
         gerd.get_by_role("button", name="New messages").click()
         expect(message(gerd, "newest")).to_be_in_viewport()
 
-    @long_test
     def test_drafts_are_private(self):
         """Drafts are not shown to another user of the same tab."""
         url = self.cluster.frontend_url(1)

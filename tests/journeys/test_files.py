@@ -12,7 +12,6 @@ from playwright.sync_api import Locator, Page, Route, expect
 
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import PASSWORD, Journey
-from tests.long import long_test
 
 HOSTILE = b"<script>document.title = 'taken over'; console.error('ran');</script>"
 # Stores small files in the folder of the page, a few at a time.
@@ -91,7 +90,6 @@ class FilesJourney(Journey):
         expect(self.row(page, "Archive")).to_have_count(0)
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
 
-    @long_test
     def test_two_browsers_create_the_same_folder(self) -> None:
         """The second browser gets an error."""
         first = self.new_user("ida")

@@ -9,7 +9,6 @@ from pathlib import Path
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
-from tests.long import long_test
 
 _SIZE = 60_000_000
 _HAS_SENT_A_THIRD = """() => {
@@ -64,7 +63,6 @@ class LargeUploadJourney(Journey):
         found = hashlib.sha256(download.value.path().read_bytes()).digest()
         self.assertEqual(found, hashlib.sha256(self.path.read_bytes()).digest())
 
-    @long_test
     def test_pause(self) -> None:
         self.start()
         self.page.get_by_role("button", name="Pause large.bin").click()

@@ -12,7 +12,6 @@ from playwright.sync_api import FilePayload, Locator, Page, Request, Route, expe
 
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
-from tests.long import long_test
 from tests.waiting import PATIENCE_S
 
 # The smallest PNG image.
@@ -161,7 +160,6 @@ class MailJourney(MailCase):
             self.assertEqual(download.value.suggested_filename, name)
             self.assertEqual(download.value.path().read_bytes(), f"Text of {name}".encode())
 
-    @long_test
     def test_draft_is_not_lost_when_a_frontend_dies(self) -> None:
         """The draft is saved through another frontend, opened from the folder Drafts, and sent."""
         wanda = self.new_user("wanda")

@@ -8,7 +8,6 @@ from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.mail_case import MailCase
-from tests.long import long_test
 
 
 class MailListJourney(MailCase):
@@ -130,7 +129,6 @@ class MailListJourney(MailCase):
         expect(self.line(page, "Two")).to_be_visible()
         expect(self.line(page, "One")).to_have_count(0)
 
-    @long_test
     def test_everything_is_archived_although_a_frontend_dies(self) -> None:
         """Archiving includes messages beyond the page, and Undo restores all of them."""
         xenia = self.new_user("xenia")

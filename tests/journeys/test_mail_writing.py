@@ -8,7 +8,6 @@ from playwright.sync_api import FilePayload, Locator, Page, expect
 
 from tests.journeys.browser import PHONE, Visitor, wait_for
 from tests.journeys.journey import Journey
-from tests.long import long_test
 
 _PASTE_IMAGE = """async (editor) => {
   const canvas = document.createElement("canvas");
@@ -165,7 +164,6 @@ class WritingJourney(Journey):
         page.goto(self.origin(kilian) + "/mail/drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
 
-    @long_test
     def test_sending_is_undone_through_another_frontend(self) -> None:
         """The draft is complete, and sent once after the browser was closed."""
         judith = self.new_user("judith")

@@ -7,7 +7,6 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
-from tests.long import long_test
 from tests.services.test_document_texts import sample
 
 _ADMIN_ENTRY = """() => {
@@ -58,7 +57,6 @@ class SearchJourney(Journey):
         page.keyboard.press("Enter")
         expect(page).to_have_url(re.compile(r"/chat/c/\w+\?m="))
 
-    @long_test  # The job begins ten seconds after the upload.
     def test_find_a_document_by_its_words(self) -> None:
         dora = self.new_user("dora.documents", at_home=True)
         page = dora.page

@@ -17,8 +17,6 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import long_test
-
 ROOT = Path(__file__).parent.parent.parent
 ROLES = {
     f"penncloud-{role}"
@@ -144,7 +142,6 @@ class InstallTests(SynchronousTestCase):
         place = self.install("wheel", wheel)
         self.check(place, place, place)
 
-    @long_test
     def test_editable(self) -> None:
         """An editable installation runs the code in the checkout."""
         place = self.install("editable", "--editable", self.source)

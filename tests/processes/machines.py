@@ -12,6 +12,8 @@ import threading
 from contextlib import contextmanager
 from pathlib import Path
 
+from twisted.trial.unittest import SkipTest
+
 from tests.harness.torture.network import NamespaceNetwork
 from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster
@@ -114,6 +116,8 @@ class Machines:
     @contextmanager
     def closed_port(self, machine, port):
         """Drop what other machines send to a port, as a firewall does."""
+        if shutil.which("iptables") is None:
+            raise SkipTest("iptables is not installed")
         rule = ["INPUT", "-i", "eth0", "-p", "tcp", "--dport", str(port), "-j", "DROP"]
         subprocess.run([*machine.prefix, "iptables", "-A", *rule], check=True)
         yield

@@ -16,8 +16,8 @@ from penncloud.services.backups.bucket import BucketFailed, BucketFiles
 from penncloud.services.backups.files import BackupDamaged
 from penncloud.services.backups.repository import Repository
 from penncloud.services.backups.restore import restore_backup
+from tests.disasters import disaster
 from tests.harness.memory_table import MemoryTable
-from tests.long import long_test
 from tests.processes import s3_server
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
@@ -71,7 +71,7 @@ class BucketTests(BackupTestCase):
         self.assertRaises(BucketFailed, third.delete, "FORMAT")
 
 
-@long_test
+@disaster
 class DisasterTests(SynchronousTestCase):
     skip = s3_server.MISSING or None
 

@@ -5,11 +5,11 @@ import sys
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.cluster import ROOT
 
 
-@long_test
+@disaster
 class ChatFailureTests(SynchronousTestCase):
     def test_every_listener_gets_every_message_once_and_in_order(self):
         options = ["--kill", "--people=30", "--channels=3", "--rate=10", "--seconds=30"]

@@ -25,8 +25,8 @@ from penncloud.store.table import Unavailable
 from penncloud.store.wire.messages import Map, Tablets
 from penncloud.store.wire.replies import ReplyDecoder
 from penncloud.store.wire.requests import encode_request
+from tests.disasters import disaster
 from tests.harness.environment import environment
-from tests.long import long_test
 from tests.processes.ports import free_ports
 from tests.processes.role_process import RoleProcess, start_role
 
@@ -131,7 +131,7 @@ class FailoverTests(TestCase):
             self.unconfirmed[node_id].clear()
             self.changes += 1
 
-    @long_test
+    @disaster
     async def test_leader_fails_repeatedly(self) -> None:
         """When the leader is killed or paused, no confirmed change is lost, and new changes succeed.
 

@@ -9,7 +9,6 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import IS_LONG
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.user import User
@@ -138,8 +137,6 @@ class MoveTests(SynchronousTestCase):
             ),
             ("--single",),
         ]
-        if not IS_LONG:
-            del targets[0]  # test_backup.py restores to a cluster
         source, chat, digests = single, ["first"], set()
         for number, options in enumerate(targets):
             directory = str(Path(self.mktemp()).absolute())

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -10,7 +10,7 @@ ROWS = 3
 
 
 class GrowthTests(SynchronousTestCase):
-    @long_test
+    @disaster
     def test_add_and_remove_storage_server(self) -> None:
         """Tablets move to a new storage server and away from a removed one, without data loss."""
         cluster = RunningCluster(self.mktemp(), ["--coordinators=1", "--http=1"])

@@ -17,7 +17,7 @@ from penncloud.deploy.configuration import read_cluster, read_topology, write_co
 from penncloud.deploy.topology import remove_server
 from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
@@ -82,7 +82,7 @@ class JoinTests(SynchronousTestCase):
         self.assertIn("used", third.join(token, expect=1))
         self.assertFalse(third.layout.root.exists())
 
-    @long_test
+    @disaster
     def test_failed_start_leaves_nothing(self):
         first = self.cloud("--single")
         token, second = first.invite(), self.machine()
@@ -109,7 +109,7 @@ class JoinTests(SynchronousTestCase):
         self.assertEqual([node["id"] for node in first.status["nodes"]], before)
         self.assertIn("has joined", second.join(token))
 
-    @long_test
+    @disaster
     def test_three_single_processes(self):
         """They survive a power failure of all, and the loss of the first."""
         first = self.cloud("--single")
@@ -129,7 +129,7 @@ class JoinTests(SynchronousTestCase):
         second.penncloud("up", "--detach")
         self.wait_for_file(third, "notes", b"kept")
 
-    @long_test
+    @disaster
     def test_cluster_of_the_previous_release(self):
         code = Path(self.mktemp()).absolute()
         shutil.unpack_archive(RELEASE, code)
@@ -152,7 +152,7 @@ class JoinTests(SynchronousTestCase):
         first.kill_all()
         self.wait_for_file(second, "notes", b"kept")
 
-    @long_test
+    @disaster
     def test_mail_programs_through_a_tunnel(self):
         public = TestAuthority(self.mktemp()).issue("imap", "public")
         keys = {"tls_cert": public.certificate, "tls_key": public.key}
@@ -181,7 +181,7 @@ class JoinTests(SynchronousTestCase):
                 wait_until(lambda it=reader: it.select()[1] == [b"1"], "no mail", PATIENCE_S)
                 self.assertIn(text[-2_000_000:], reader.fetch("1", "(BODY[])")[1][0][1])
 
-    @long_test
+    @disaster
     def test_coordinators_given_by_hand(self):
         """A machine that knows no present coordinator is told of one."""
         first = self.cloud()
@@ -193,7 +193,7 @@ class JoinTests(SynchronousTestCase):
         up = second.penncloud("up", "--detach", f"--set=cluster.coordinators={address}")
         self.assertIn(b"PennCloud is ready", up.stdout)
 
-    @long_test
+    @disaster
     def test_systemd(self):
         if missing := missing_requirement():
             raise SkipTest(missing)

@@ -20,7 +20,7 @@ from twisted.internet.task import deferLater
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster
 from tests.smtp.fake_servers import NameServer, ScriptedMailServer
 from tests.waiting import PATIENCE_S
@@ -248,7 +248,7 @@ class StandbyTests(MailTestCase):
 
     options = ("--set=http.smtp_standby=true",)
 
-    @long_test
+    @disaster
     async def test_takeover(self) -> None:
         """Another process takes over the port, and a message that was being sent. It is sent only once."""
         await self.stop("smtp-1")

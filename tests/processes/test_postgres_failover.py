@@ -15,10 +15,10 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.process import real_environment
 from penncloud.store.client.postgres_table import PostgresTable
+from tests.disasters import disaster
 from tests.harness.checkers import workloads
 from tests.harness.checkers.workload import Access, User, Workload
 from tests.harness.torture.client import TimedHistory
-from tests.long import long_test
 from tests.processes import user
 from tests.processes.cluster import RunningCluster
 from tests.processes.patroni import MISSING, PatroniCluster
@@ -58,7 +58,7 @@ class FailoverTests(TestCase):
     skip = MISSING or None
     timeout = 600
 
-    @long_test
+    @disaster
     async def test_leader_is_killed(self) -> None:
         """Nothing that was confirmed is lost, and service returns in less than a minute."""
         environment = real_environment(reactor)

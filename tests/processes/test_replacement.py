@@ -7,8 +7,8 @@ import sys
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.configuration import current_value
+from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
-from tests.long import long_test
 from tests.processes.machines import PASSWORD, Load, Machines
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -65,7 +65,7 @@ class LoopbackTests(SynchronousTestCase):
         load.goes_on()
         load.check(fourth)
 
-    @long_test
+    @disaster
     def test_a_killed_join_is_repeated_or_completed(self):
         first, second = self.machines.up("--single"), self.machines.new()
         join = ("join", first.invite(), "--detach", *second.options)
@@ -77,7 +77,7 @@ class LoopbackTests(SynchronousTestCase):
         second.run("up", "--detach")
         until_status(first, "survives the loss of machine-2")
 
-    @long_test
+    @disaster
     def test_machines_leave_until_one_is_left(self):
         first = self.machines.up("--single")
         load = Load(self, self.machines.all)
@@ -100,7 +100,7 @@ class LoopbackTests(SynchronousTestCase):
         third.run("up", "--detach")
         load.check(self.machines.join(third))
 
-    @long_test
+    @disaster
     def test_the_second_of_two_machines_takes_over(self):
         first = self.machines.up("--single")
         load = Load(self, self.machines.all)
@@ -114,7 +114,7 @@ class LoopbackTests(SynchronousTestCase):
         self.assertNotIn("machine-1", second.run("status"))
         load.check(self.machines.join(second))
 
-    @long_test
+    @disaster
     def test_the_first_of_two_machines_goes_on(self):
         first = self.machines.up("--single")
         load = Load(self, self.machines.all)
@@ -127,7 +127,7 @@ class LoopbackTests(SynchronousTestCase):
         self.assertNotIn("machine-2", first.run("status"))
         load.check(first)
 
-    @long_test
+    @disaster
     def test_settings_reach_every_machine(self):
         first = self.machines.up("--single")
         load = Load(self, self.machines.all)
@@ -175,7 +175,7 @@ class SettingsTests(SynchronousTestCase):
         self.assertIn(b"<code>http.sign_up</code>", admin.get("/admin/settings"))
 
 
-@long_test
+@disaster
 class NamespaceTests(SynchronousTestCase):
     def setUp(self):
         try:

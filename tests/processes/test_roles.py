@@ -14,7 +14,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.lockfile import DirectoryLock
 from tests.certificates import TestAuthority
-from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_ports
 from tests.processes.role_process import (
@@ -27,10 +26,6 @@ from tests.waiting import PATIENCE_S
 
 CLUSTER = {"coordinators": ["127.0.0.1:1"]}
 WITH_DATA = ("coordinator", "storage")
-
-
-# All roles read their options and certificates with the same code.
-SOME_ROLES = ROLES if IS_LONG else ("storage",)
 
 
 class ConfigurationErrorTests(SynchronousTestCase):
@@ -47,7 +42,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
         return keys
 
     def start_all(
-        self, roles: tuple[str, ...] = SOME_ROLES, cluster: dict[str, Any] = CLUSTER, **more: Any
+        self, roles: tuple[str, ...] = ROLES, cluster: dict[str, Any] = CLUSTER, **more: Any
     ) -> dict[str, str]:
         """Start servers with invalid settings. Return the error message of each."""
         processes = {}
@@ -78,9 +73,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
             self.assertIn("coordinators", line)
 
     def test_unknown_option(self) -> None:
-        processes = {
-            role: start_role(role, ["--colour", "x"], self.directory) for role in SOME_ROLES
-        }
+        processes = {role: start_role(role, ["--colour", "x"], self.directory) for role in ROLES}
         for role, process in processes.items():
             self.assertIn("colour", self.error_message(role, process))
 

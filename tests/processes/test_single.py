@@ -10,7 +10,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._demo import PASSWORD
 from penncloud.deploy.processes import find_orphans
-from tests.long import long_test
 from tests.processes.cluster import CommandFailed, RunningCluster, program_environment
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
@@ -104,7 +103,6 @@ class SingleTests(SynchronousTestCase):
         cluster.start()
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
 
-    @long_test
     def test_password_for_an_existing_cloud(self) -> None:
         """A given password replaces only the default password. `doctor` warns of the default."""
         cluster = self.create_cluster()

@@ -31,7 +31,7 @@ from penncloud.store.wire.messages import (
 )
 from penncloud.store.wire.replies import ReplyDecoder
 from penncloud.store.wire.requests import encode_request
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.ports import free_ports
 from tests.processes.role_process import RoleProcess
 
@@ -167,7 +167,7 @@ class StorageProcessTests(TestCase):
                 found[int(cell.value)] = cell.version
         self.assertEqual(found, {name.seq: version for name, version in confirmed.items()})
 
-    @long_test
+    @disaster
     async def test_kill_during_writes(self) -> None:
         """Confirmed writes survive SIGKILL, and repeated requests are executed once."""
         storage = await self.start_cluster()

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
-from tests.long import long_test
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
@@ -93,7 +92,6 @@ class SystemdTests(SynchronousTestCase):
         )
         self.assertEqual(machine.show("penncloud-storage", "Result"), "success")
 
-    @long_test
     def test_single(self) -> None:
         """`install --single` runs a cloud in one process that `penncloud up --single` has created."""
         machine, data = self.machine, "/srv/cloud"

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.platform.tls.authority import CertificateAuthority
+from tests.disasters import disaster
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
-from tests.long import long_test
 from tests.processes.cluster import RunningCluster
 from tests.processes.hosts import Host, NetworkThread
 from tests.processes.user import RequestFailed, User
@@ -139,7 +139,7 @@ class ThreeHostsTests(SynchronousTestCase):
 
         wait_until(done, lambda: f"{what}: {errors[-1]}", PATIENCE_S, look_s=0.5)
 
-    @long_test
+    @disaster
     def test_host_is_disconnected(self) -> None:
         """Mail, files and chat work through all hosts, while one is disconnected, and when it is back."""
         first, second, third = self.hosts

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 
 from twisted.trial.unittest import TestCase
 
+from tests.disasters import disaster
 from tests.harness.torture.faults import NEMESES
-from tests.long import long_test
 from tests.processes.cluster import program_environment
 from tests.waiting import wait_until
 
@@ -70,7 +70,7 @@ class TortureTests(TestCase):
         names = [path.name for path in namespaces.iterdir()] if namespaces.exists() else []
         self.assertEqual([name for name in names if f"-{pid}-" in name], [])
 
-    @long_test
+    @disaster
     def test_short_run(self) -> None:
         """A short run succeeds, and leaves no processes or mounts."""
         process = self._start("--minutes=0.25", "--seed=2")
@@ -82,7 +82,7 @@ class TortureTests(TestCase):
         self.assertTrue(texts & set(NEMESES))
         self.check_cleanup(process.pid)
 
-    @long_test
+    @disaster
     def test_interrupted(self) -> None:
         """After Ctrl-C the exit code is 1, and no processes or mounts are left."""
         process = self._start("--minutes=5", "--seed=1")

@@ -12,7 +12,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy import fork_client
 from penncloud.deploy.processes import find_orphans
-from tests.long import long_test
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports
 from tests.waiting import PATIENCE_S, wait_until
@@ -151,7 +150,6 @@ class UpTests(SynchronousTestCase):
         os.kill(agent, signal.SIGKILL)
         self.wait_until("all servers have ended", lambda: not find_orphans(cluster.layout))
 
-    @long_test
     def test_five_servers(self) -> None:
         """All of five storage servers have tablets. Two of five coordinators can fail."""
         cluster = self.create_cluster("--storage=5", "--coordinators=5", "--http=1")

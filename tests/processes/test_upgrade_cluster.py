@@ -19,7 +19,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
-from tests.long import long_test
+from tests.disasters import disaster
 from tests.processes.cluster import ROOT, program_environment
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
@@ -111,7 +111,7 @@ def retry(request):
     return results[0]
 
 
-@long_test
+@disaster
 class ClusterUpgradeTests(SynchronousTestCase):
     def setUp(self):
         directory = Path(self.mktemp()).absolute()

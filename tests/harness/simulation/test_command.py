@@ -9,8 +9,6 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.long import long_test
-
 ROOT = Path(__file__).parents[3]
 
 
@@ -23,7 +21,6 @@ def simulate(arguments: list[str]) -> subprocess.CompletedProcess[str]:
 
 
 class CommandTests(SynchronousTestCase):
-    @long_test
     def test_replay(self) -> None:
         """The printed command repeats a shorter form of the failing run, with its trace."""
         rule = "vote-without-log-check"

@@ -4,11 +4,11 @@ from attrs import evolve
 
 from penncloud.platform import config
 from penncloud.store.coordinator.seating import LOST_AFTER_S
+from tests.disasters import disaster
 from tests.harness.simulation.cluster import Settings
 from tests.harness.simulation.machines import GrowingCluster
 from tests.harness.simulation.test_runs import SimulationCase
 from tests.harness.simulation.world import World
-from tests.long import long_test
 
 QUIET = Settings(frontends=0, clients=0, tablets=1, heartbeat_ms=250, follow_machines=True)
 
@@ -51,7 +51,7 @@ class MachineTests(SimulationCase):
         self.assertEqual(view.voters, ["coordinator-1", "coordinator-2", "coordinator-3"])
         self.assertEqual((len(cluster.coordinators), view.regrouping), (3, False))
 
-    @long_test
+    @disaster
     def test_nothing_is_lost_with_a_machine(self):
         for seed in range(4):
             result = self.simulate("machines", seed)

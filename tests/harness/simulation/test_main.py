@@ -11,7 +11,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run_parser
 from tests.harness.simulation.command import parser
-from tests.long import long_test
 from tests.processes.cluster import program_environment
 
 
@@ -30,7 +29,6 @@ def children(pid: int) -> list[int]:
 
 
 class SimulateTests(SynchronousTestCase):
-    @long_test
     def test_clean(self) -> None:
         code, out, _ = simulate(
             "--scenario", "no-faults", "--seeds", "2", "--jobs", "1", "--until", "1"
@@ -38,7 +36,6 @@ class SimulateTests(SynchronousTestCase):
         self.assertEqual(code, 0)
         self.assertIn("2 runs, 0 failed", out)
 
-    @long_test
     def test_failing(self) -> None:
         """A failing seed is reported with its violation and the command that repeats it."""
         code, out, _ = simulate(
@@ -50,7 +47,6 @@ class SimulateTests(SynchronousTestCase):
         self.assertIn("scripts/simulate --scenario storage --from 4 --faults", out)
         self.assertIn("--break answer-when-durable --trace", out)
 
-    @long_test
     def test_killed(self) -> None:
         """Worker processes exit when the command is killed."""
         command = [sys.executable, "-um", "tests.harness.simulation", "--minutes=5", "--jobs=1"]

@@ -2,7 +2,7 @@
 
 All rules use the same fixed seeds: 1 to 20 for a whole cluster, 1 to 200 for the Raft core.
 `python -m tests.harness.simulation.test_mutants` prints the seed that detects each mutant. Most of them
-run only there, or with `scripts/test --long`.
+run only there, or with `scripts/test --disasters`.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from typing import Final
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.disasters import disaster
 from tests.harness.mutants import MUTANTS, mutant
 from tests.harness.simulation.raft_simulation import RaftScenario
 from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.test_runs import SimulationCase
-from tests.long import long_test
 
 ROOT: Final = Path(__file__).parents[3]
 CLUSTER_SEEDS: Final = range(1, 21)
@@ -58,7 +58,7 @@ DETECTED: Final = (
     ("promise", "stale-reads", "linearizable"),
     ("restart-wait", "stale-reads", "linearizable"),
 )
-# One mutant for each checker of histories and each protocol. The others are long tests.
+# One mutant for each checker of histories and each protocol. The others run with the disasters.
 QUICK: Final = ("request-ids", "read-committed", "read-without-quorum", "own-sync")
 
 
@@ -96,7 +96,7 @@ def _make_test(rule: str, scenario: str, message: str) -> Callable[[SynchronousT
         assert detected is not None, f"scenario {scenario} does not detect the mutant of {rule}"
         case.assertIn(message, detected[1])
 
-    return test if rule in QUICK else long_test(test)
+    return test if rule in QUICK else disaster(test)
 
 
 for _rule, _scenario, _message in DETECTED:

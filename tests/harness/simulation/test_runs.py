@@ -19,7 +19,7 @@ from tests.harness.simulation.scenario import NO_LIMITS, ClusterScenario, Limits
 from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.shrink import shrink
 from tests.harness.simulation.world import EXPECTED_ERRORS
-from tests.long import IS_LONG, long_test
+from tests.long import IS_LONG
 
 # Fewer seconds than usual, because many runs follow each other.
 _PRINT_DIGESTS = """
@@ -56,7 +56,6 @@ class SimulationCase(SynchronousTestCase):
 
 
 class DeterminismTests(SimulationCase):
-    @long_test
     def test_same_digest_everywhere(self) -> None:
         """The digest of a seed does not depend on the process or the hash seed, in any scenario."""
         root = Path(__file__).parents[3]
@@ -75,7 +74,6 @@ class DeterminismTests(SimulationCase):
         self.assertEqual([line.split()[0] for line in first], names)
         self.assertEqual(first, second)
 
-    @long_test
     def test_seeds_differ(self) -> None:
         self.assertNotEqual(self.simulate("storage", 0).digest, self.simulate("storage", 8).digest)
 
@@ -219,7 +217,6 @@ class SeedTests(SimulationCase):
 
 
 class ShrinkTests(SimulationCase):
-    @long_test
     def test_shrink(self) -> None:
         """The result has fewer faults or a shorter fault phase, and fails again."""
         rule = "answer-when-durable"

@@ -8,10 +8,10 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.server.node import StorageNode
 from penncloud.store.table import AppendCell, Unavailable
+from tests.disasters import disaster
 from tests.harness.checkers.workload import Access
 from tests.harness.simulation.cluster import Cluster, Settings
 from tests.harness.simulation.world import World
-from tests.long import long_test
 
 _ROWS = 60
 
@@ -107,7 +107,7 @@ class SplitsUnderLoadTests(SynchronousTestCase):
         assert isinstance(node, StorageNode)
         return sorted(node.replicas.drivers)
 
-    @long_test
+    @disaster
     def test_without_faults(self) -> None:
         """No request fails or takes long, and all servers end with the same tablets."""
         clients = self.simulate(1, kills=False)
@@ -116,7 +116,7 @@ class SplitsUnderLoadTests(SynchronousTestCase):
         self.assertGreater(len(self.router[0]), 3)
         self.assertEqual(self.router, [self.router[0]] * 3)
 
-    @long_test
+    @disaster
     def test_while_servers_die(self) -> None:
         """No confirmed append is lost."""
         for seed in (2,):

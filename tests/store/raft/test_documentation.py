@@ -11,7 +11,6 @@ from penncloud.platform.config import Coordinator
 from penncloud.store.coordinator.messages import CoordinatorRole, Phase
 from penncloud.store.raft.messages import Message
 from penncloud.store.raft.node import Options, Role
-from tests.long import long_test
 from tests.store.raft.diagram import document
 
 TEXT = (Path(__file__).parents[3] / "docs" / "developing/raft.md").read_text("utf-8")
@@ -24,7 +23,6 @@ class DocumentationTests(SynchronousTestCase):
             self.assertIn(name, TEXT)
         self.assertIn("learner", {*get_args(CoordinatorRole)})
 
-    @long_test
     def test_diagram(self) -> None:
         """The state diagram is current. `python -m tests.store.raft.diagram` updates it."""
         self.assertEqual(document(), TEXT)

@@ -1,6 +1,5 @@
 """The OpenAPI description, and whether the server keeps to it. tests/interop has a longer run."""
 
-from tests.long import long_test
 from tests.web.api.conformance import ConformanceCase
 
 
@@ -24,6 +23,5 @@ class DescriptionTests(ConformanceCase):
         self.assertIn('"^[A-Za-z][A-Za-z0-9._-]{0,31}$"', text)
         self.assertNotRegex(text, r"\\Z|\(\?#")
 
-    @long_test
     async def test_schemathesis(self):
         await self.check("--seed=1", "--phases=examples,coverage")

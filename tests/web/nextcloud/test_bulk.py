@@ -16,7 +16,6 @@ from penncloud.web.core.body import Body
 from penncloud.web.core.errors import WebError
 from penncloud.web.nextcloud import _bulk
 from penncloud.web.nextcloud._parts import PartReader
-from tests.long import long_test
 from tests.web.dav.client import LOCK
 from tests.web.nextcloud.client import FILES, ClientCase
 from tests.web.nextcloud.device import PROGRAM, Device
@@ -209,7 +208,6 @@ class DesktopClientTests(ClientCase):
     if PROGRAM is None:
         skip = "no nextcloudcmd"
 
-    @long_test
     async def test_new_and_changed_files(self):
         self.patch(_bulk, "_FIRST_DESKTOP_CLIENT", (3, 4))
         cloud = self.frontend.context.cloud

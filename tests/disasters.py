@@ -1,0 +1,28 @@
+"""The slow tests with killed, separated, restored and upgraded machines: `scripts/test --disasters`.
+
+`tests.all` has all other tests. A test that is named on the command line runs whether it is marked or not.
+"""
+
+from twisted.trial._asyncrunner import _iterateTests
+from twisted.trial.runner import TestLoader, TestSuite
+
+
+def disaster(test):
+    """Move a test or class from `scripts/test` to `scripts/test --disasters`. CI runs both."""
+    test.is_disaster = True
+    return test
+
+
+def is_disaster(test):
+    method = getattr(test, test.id().rpartition(".")[2], None)
+    return hasattr(test, "is_disaster") or hasattr(method, "is_disaster")
+
+
+def every_test():
+    return _iterateTests(TestLoader().loadByName("tests", recurse=True))
+
+
+def test_suite():
+    # The simulations are short, so they come last, and no worker is left alone.
+    tests = filter(is_disaster, every_test())
+    return TestSuite(sorted(tests, key=lambda test: test.id().startswith("tests.harness.")))
