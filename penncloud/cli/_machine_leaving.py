@@ -47,6 +47,12 @@ from penncloud.store.coordinator.take_over import StoredCoordinator
 from penncloud.store.table import Unavailable
 
 _CONNECT_TIMEOUT_S: Final = 2.0
+# The cloud does not know which machines had a coordinator earlier, or what was copied from them.
+_IF_STOLEN: Final = (
+    "A machine that ever had a coordinator had the key that signs certificates. If somebody else may have its"
+    " disk or a copy, run `penncloud ca rotate` on a machine with a coordinator, change the passwords in the"
+    " configuration, and give the backups a new target and key."
+)
 
 
 def add_to(actions: Any) -> None:
@@ -118,6 +124,7 @@ def _leave(arguments: argparse.Namespace) -> int:
         f"This machine has left the cloud, and its keys are deleted. Remove its address from DNS, and"
         f" delete {layout.root}, which may still have data of users."
     )
+    print(_IF_STOLEN)
     return DONE
 
 
@@ -159,8 +166,12 @@ async def _move_away(
     nodes = removal.nodes_of(await coordinators.view(), machine)
     await removal.forget_servers(coordinators, nodes, with_tablets=False)
     await removal.forget_report(coordinators, machine)
-    # This ends the right of this command, too.
-    await bar_machine(coordinators, topology.number)
+    try:
+        await bar_machine(coordinators, topology.number)
+    except CallFailed as error:
+        # This ends the right of this command, too, and its connection may be closed before the answer.
+        if error.code != "REMOVED":
+            raise
 
 
 async def _warn_of_backups(
@@ -202,7 +213,8 @@ async def remove_machine(
     nodes = removal.nodes_of(view, machine)
     if not nodes and await _was_admitted(coordinators, number):
         await bar_machine(coordinators, number)
-        print(f"{machine} has no servers. The coordinators refuse its certificates from now on.")
+        print(f"{machine} has no servers. All servers refuse its certificates from now on.")
+        print(_IF_STOLEN)
         return
     if not nodes:
         names = ", ".join(one.name for one in by_machine(view.nodes))
@@ -217,9 +229,8 @@ async def remove_machine(
     await bar_machine(coordinators, number)
     await removal.forget_report(coordinators, machine)
     await removal.forget_servers(coordinators, nodes, with_tablets=True)
-    print(
-        f"Removed {machine}. The coordinators refuse it from now on. Remove its address from DNS."
-    )
+    print(f"Removed {machine}. All servers refuse it from now on. Remove its address from DNS.")
+    print(_IF_STOLEN)
     view = await coordinators.view()
     # The leader forgets a removed coordinator a moment later.
     left = [node for node in view.nodes if node.machine != machine]
@@ -280,6 +291,7 @@ def _take_over(arguments: argparse.Namespace) -> int:
         f"{topology.machine} has taken over. Remove the lost machines from DNS, and add new ones with"
         f" `penncloud node invite --data {shlex.quote(str(layout.root))}`."
     )
+    print(_IF_STOLEN)
     return DONE
 
 

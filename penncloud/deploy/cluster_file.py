@@ -14,7 +14,7 @@ from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server, Topology
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import replace_file
-from penncloud.store.coordinator.machines import machine_number
+from penncloud.platform.tls.removed_machines import machine_number
 
 
 class ServerEntry(msgspec.Struct, frozen=True):

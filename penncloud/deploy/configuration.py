@@ -44,9 +44,9 @@ from penncloud.platform.old_keys import (
 )
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.resources import worker_count
+from penncloud.platform.tls.removed_machines import machine_number
 from penncloud.platform.toml_files import read_toml, warn
 from penncloud.rpc.endpoints import address_text
-from penncloud.store.coordinator.machines import machine_number
 
 Document = dict[str, dict[str, Any]]
 

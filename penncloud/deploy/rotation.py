@@ -17,11 +17,11 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.tls.authority import CertificateAuthority, Step
+from penncloud.platform.tls.removed_machines import machine_number
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.coordinator.admission_messages import Done, RefreshAuthority
-from penncloud.store.coordinator.machines import machine_number
 
 _ADVICE: Final = (
     "Every machine has to take part: start it, or remove it from the cloud. Then run the command again"

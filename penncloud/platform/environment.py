@@ -14,6 +14,7 @@ from typing import Any, Protocol, TypeVar
 from attrs import Factory, frozen
 
 from penncloud.platform.tls import Credentials
+from penncloud.platform.tls.removed_machines import Removals, is_removed
 
 _T = TypeVar("_T")
 
@@ -42,3 +43,15 @@ class Environment:
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)
     # Lets other requests run first. Loops use it through `long_work`.
     give_way: Callable[[], Awaitable[None]] = _continue
+
+    def refuse_machines(self, removals: Removals) -> None:
+        """Refuse the certificates of these machines from now on. A removed server refuses nobody."""
+        own = self.credentials
+        if removals and own is not None and not is_removed(removals, own.name.id):
+            own.removed.add(removals, self.now(), self.entropy)
+
+    def proxy_tokens(self, secret: str) -> list[str]:
+        """See `RemovedMachines.proxy_tokens`. Without a secret, there are none."""
+        if not secret or self.credentials is None:
+            return [secret] if secret else []
+        return self.credentials.removed.proxy_tokens(secret, self.now())

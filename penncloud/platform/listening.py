@@ -46,11 +46,13 @@ async def listen_internal(
     *,
     any_version: bool = False,
     guests: Any = None,
+    removed: Any = None,
 ) -> IListeningPort:
     """Listen for servers of the cluster that have one of `roles`. Raises ConfigurationError.
 
     Servers of incompatible versions are rejected, except with `any_version`. Without credentials, connections
-    are not encrypted, and `host` must be a loopback address. For `guests`, see `tls.authenticated`.
+    are not encrypted, and `host` must be a loopback address. For `guests` and `removed`, see
+    `tls.authenticated`.
     """
     if environment.credentials is None:
         require_loopback(host)
@@ -62,6 +64,7 @@ async def listen_internal(
             factory,
             any_version=any_version,
             guests=guests,
+            removed=removed,
         )
     return await listen(environment.reactor, host, port, factory)
 

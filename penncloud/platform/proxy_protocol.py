@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import hmac
 import struct
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, Final
 
@@ -72,7 +73,7 @@ class ProxyHeader:
         return start + body + _mac(token, start + body)
 
 
-def decode_header(data: bytes, token: str) -> tuple[ProxyHeader, bytes] | None:
+def decode_header(data: bytes, *tokens: str) -> tuple[ProxyHeader, bytes] | None:
     """Return the header and the data after it, or None if the header is incomplete. Raises InvalidHeader."""
     if not data.startswith(_SIGNATURE[: len(data)]):
         raise InvalidHeader("no PROXY header")
@@ -85,7 +86,7 @@ def decode_header(data: bytes, token: str) -> tuple[ProxyHeader, bytes] | None:
     if len(data) < end:
         return None
     authenticated, mac = data[: end - _MAC_BYTES], data[end - _MAC_BYTES : end]
-    if not hmac.compare_digest(mac, _mac(token, authenticated)):
+    if not any(hmac.compare_digest(mac, _mac(token, authenticated)) for token in tokens):
         raise InvalidHeader("the PROXY header is not from a load balancer of this cluster")
     addresses = _ADDRESSES[family]
     source, target, source_port, target_port = addresses.unpack_from(data, _START.size)
@@ -107,14 +108,20 @@ class ForwardedConnections(ServerFactory):
     """Accepts connections from load balancers.
 
     `services` has the factory of each service. Its protocols get a transport whose `getPeer` returns the
-    address of the client.
+    address of the client. `accepted` returns the tokens that stand for `token` at the moment.
     """
 
     noisy = False
 
-    def __init__(self, reactor: Any, token: str, services: Mapping[str, IProtocolFactory]) -> None:
+    def __init__(
+        self,
+        reactor: Any,
+        token: str,
+        services: Mapping[str, IProtocolFactory],
+        accepted: Callable[[str], list[str]] = lambda token: [token],
+    ) -> None:
         self.reactor = reactor
-        self.token = token
+        self.tokens = partial(accepted, token)
         self.services = services
         self.rejections = RejectionLog(reactor, Logger())
 
@@ -142,7 +149,7 @@ class _HeaderReader(Protocol):
     def dataReceived(self, data: bytes) -> None:
         self._received += data
         try:
-            decoded = decode_header(self._received, self._server.token)
+            decoded = decode_header(self._received, *self._server.tokens())
             if decoded is None:
                 return
             header, rest = decoded

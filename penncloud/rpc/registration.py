@@ -21,6 +21,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
+from penncloud.platform.tls.removed_machines import Removals
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.coordinators import CoordinatorConnections
 from penncloud.rpc.errors import Disconnected, RpcBusy, RpcError
@@ -50,7 +51,8 @@ class Identity(msgspec.Struct, frozen=True):
 
     `proxy_token` is a secret that a frontend or mail server creates at each start and shares with the
     balancers. It proves that a request or connection was forwarded by a balancer, so that the server can
-    trust the client address in it. Mail servers accept forwarded connections on `proxy_port`.
+    trust the client address in it. Mail servers accept forwarded connections on `proxy_port`. The
+    registration replaces the token when a machine is removed, see `Environment.proxy_tokens`.
 
     `data_version` is the latest version of the services' data that the server knows. `machine` is the key
     of that name in [cluster], and is filled in by the registration.
@@ -116,11 +118,13 @@ class Coordinators(msgspec.Struct, tag="coordinators", frozen=True):
     """Notification, coordinator to server: the members of the coordinator group, as id -> host:port.
 
     It is sent after the registration and after each change, so that servers find coordinators that are
-    not in their configuration. `sender` is the id of the coordinator itself.
+    not in their configuration. `sender` is the id of the coordinator itself. `removed` are the machines
+    whose certificates the server has to refuse.
     """
 
     sender: str
     members: dict[str, str]
+    removed: Removals = {}
 
 
 class Leave(msgspec.Struct, tag="leave", frozen=True):
@@ -327,6 +331,8 @@ class Registration:
     ) -> None:
         self.info = msgspec.structs.replace(info, machine=cluster.machine)
         self.incarnation = new_incarnation(environment) if incarnation is None else incarnation
+        self._environment = environment
+        self._proxy_secret = info.proxy_token
         self._configured = frozenset(cluster.coordinators)
         self._on_assign = on_assign
         self._replicas = replicas
@@ -346,6 +352,7 @@ class Registration:
 
     def start(self) -> None:
         """Connect and register. Raises ConfigurationError if TLS is needed and not configured."""
+        self._update_proxy_token()
         self.coordinators.start()
 
     async def stop(self) -> None:
@@ -362,6 +369,14 @@ class Registration:
         return "" if self.coordinators.connections else "no coordinator is connected"
 
     # -- registration ----------------------------------------------------------------------------
+
+    def _update_proxy_token(self) -> None:
+        """Register again if the token has changed, so that the load balancers get the new one."""
+        tokens = self._environment.proxy_tokens(self._proxy_secret)
+        if tokens and tokens[0] != self.info.proxy_token:
+            self.info = msgspec.structs.replace(self.info, proxy_token=tokens[0])
+            for connection in self.coordinators.connections:
+                self._connected(connection)
 
     def _connected(self, connection: RpcProtocol) -> None:
         Deferred.fromCoroutine(self._register(connection)).addErrback(self._failed, connection)
@@ -413,6 +428,8 @@ class Registration:
         if client is None or self._groups.get(client) == group:
             return
         self._groups[client] = group
+        self._environment.refuse_machines(group.removed)
+        self._update_proxy_token()
         before = {each.address for each in clients}
         members = {
             node_id: address

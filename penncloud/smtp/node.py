@@ -225,7 +225,9 @@ class SmtpNode:
         """Accept mail programs from load balancers, and return the registration of this server."""
         role, environment = self._role, self._environment
         token = environment.entropy(16).hex()
-        forwarded = ForwardedConnections(environment.reactor, token, services)
+        forwarded = ForwardedConnections(
+            environment.reactor, token, services, environment.proxy_tokens
+        )
         forwarded = with_tunnels(environment.reactor, environment.credentials, forwarded)
         self._proxy_port = await listen(
             environment.reactor, role.internal_host, role.proxy_port, forwarded

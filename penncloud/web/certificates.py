@@ -32,7 +32,9 @@ def mount(app: Application, context: WebContext, proxy_token: str) -> None:
         """Return the public certificate and its key as JSON, or null."""
         # Balancers do not use this header for the requests that they forward.
         given = request.getHeader("authorization") or ""
-        if not proxy_token or not is_same_token(given, _BEARER + proxy_token):
+        # Only the current one: a balancer tries again, and the earlier one is known to a removed machine.
+        tokens = context.environment.proxy_tokens(proxy_token)
+        if not tokens or not is_same_token(given, _BEARER + tokens[0]):
             raise WebError(403, "Only load balancers can read the certificate.")
         is_encrypted = request.isSecure() or isinstance(request.transport, Tunnel)
         if not is_encrypted and not _is_same_machine(request):

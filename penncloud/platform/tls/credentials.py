@@ -5,8 +5,8 @@ The subject of a certificate names the role and the id of its server:
     O = PennCloud, OU = storage, CN = storage-1
 
 Both sides of an internal connection must present a certificate that is signed by the cluster's
-authority, is valid, and has one of the roles that the other side accepts. Host names and addresses
-are not checked.
+authority, is valid, has one of the roles that the other side accepts, and is not of a removed machine.
+Host names and addresses are not checked.
 
 They also negotiate an application protocol (ALPN, RFC 7301), which contains `PROTOCOL_VERSION`. So servers of
 incompatible versions recognize each other. Version 1, PennCloud 0.2, has no ALPN.
@@ -35,6 +35,7 @@ from zope.interface import implementer
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.tls.contexts import ReloadingContext, ssl_reason
+from penncloud.platform.tls.removed_machines import RemovedMachines
 
 # Version of the protocols between servers, and of the data that frontends and mail servers share. Servers
 # with different versions do not exchange anything.
@@ -131,6 +132,7 @@ class Credentials(ReloadingContext):
         self.ca = ca
         self.certificate = certificate
         self.key = key
+        self.removed = RemovedMachines(Path(certificate).parent)
         self._name: PeerName | None = None
         self.protocol = b"penncloud-%d" % PROTOCOL_VERSION
         # With this protocol, both sides agree to end the encryption after the handshake.

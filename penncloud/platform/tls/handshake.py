@@ -2,7 +2,8 @@
 
 The protocol of a connection is created only after the handshake, so it never receives data from a
 peer without a valid certificate. Open connections are checked again periodically, and closed when
-the peer's certificate has expired or its authority is no longer trusted.
+the peer's certificate has expired or its authority is no longer trusted. Those to a machine that is
+removed from the cloud are aborted at once.
 
 Encryption takes several times as long as sending the data. So connections within one machine are
 encrypted only during the handshake: if both sides agree (`Credentials.local_protocol`), each ends TLS in its
@@ -39,6 +40,7 @@ from penncloud.platform.tls.credentials import (
     Roles,
     Verification,
 )
+from penncloud.platform.tls.removed_machines import RemovedMachines, machine_number
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
 CHECK_INTERVAL_S: Final = 30.0
@@ -76,14 +78,18 @@ def authenticated(
     *,
     any_version: bool = False,
     guests: Any = None,
+    removed: Any = None,
 ) -> Any:
     """Return a factory for a listening port that accepts clients with one of `roles`.
 
     Clients must have the same `PROTOCOL_VERSION`, except with `any_version`. `guests` is the factory for
-    clients without a certificate that ask for `GUEST_PROTOCOL`. Raises ConfigurationError.
+    clients without a certificate that ask for `GUEST_PROTOCOL`, and `removed` the one that tells removed
+    machines why they are refused. Raises ConfigurationError.
     """
     credentials.context()
-    handshakes = _HandshakeFactory(reactor, credentials, factory, any_version, guests)
+    handshakes = _HandshakeFactory(
+        reactor, credentials, factory, any_version, guests=guests, removed=removed
+    )
     creator = ConnectionCreator(credentials, roles, accepts_guests=guests is not None)
     return _TlsFactory(creator, False, handshakes, clock=reactor)
 
@@ -99,6 +105,7 @@ class _TlsTransport(BufferingTLSTransport):
     # Whether the connection may continue without encryption. `ConnectionCreator` offers it to the peer.
     is_local = False
     _timer: Any = None
+    _removed: RemovedMachines | None = None
     # Received by a local connection, and not yet passed to OpenSSL.
     _received = b""
     _has_ended_tls = False
@@ -177,6 +184,11 @@ class _TlsTransport(BufferingTLSTransport):
             return ""
         return f"{name} runs an incompatible version of PennCloud"
 
+    def removal_error(self, credentials: Credentials) -> str:
+        """Return that the peer's machine was removed, or ""."""
+        name = self.verification.name
+        return "" if name is None else credentials.removed.refusal(name.id)
+
     def replace_protocol(self, reactor: Any, credentials: Credentials, factory: Any) -> Any:
         """Replace the protocol of the handshake by one of `factory`, and return it."""
         protocol: Any = factory.buildProtocol(self.getPeer())
@@ -189,10 +201,18 @@ class _TlsTransport(BufferingTLSTransport):
             self._end_tls()
         else:
             self.is_local = False
-        if not self.verification.is_guest:
+        if (name := self.verification.name) is not None:
             self._check_later(reactor, credentials)
+            if machine_number(name.id) != machine_number(credentials.name.id):
+                self._removed = credentials.removed
+                self._removed.watch(reactor, name.id, self._abort_removed)
         protocol.makeConnection(self)
         return protocol
+
+    def _abort_removed(self) -> None:
+        peer = self.verification.name
+        self.log.info("closed connection to {peer}: its machine was removed", peer=peer)
+        self.abortConnection()
 
     def _check_later(self, reactor: Any, credentials: Credentials) -> None:
         # The ports are practically random, and the same on both sides.
@@ -202,6 +222,7 @@ class _TlsTransport(BufferingTLSTransport):
 
     def _check(self, reactor: Any, credentials: Credentials) -> None:
         error = credentials.verification_error(self.getPeerCertificate())
+        error = error or self.removal_error(credentials)
         if not error:
             self._check_later(reactor, credentials)
             return
@@ -214,6 +235,8 @@ class _TlsTransport(BufferingTLSTransport):
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         if self._timer is not None and self._timer.active():
             self._timer.cancel()
+        if self._removed is not None:
+            self._removed.unwatch(self._abort_removed)
         super().connectionLost(reason)
 
 
@@ -278,9 +301,17 @@ class _HandshakeFactory:
     noisy = False
 
     def __init__(
-        self, reactor: Any, credentials: Credentials, factory: Any, any_version: bool, guests: Any
+        self,
+        reactor: Any,
+        credentials: Credentials,
+        factory: Any,
+        any_version: bool,
+        *,
+        guests: Any,
+        removed: Any,
     ) -> None:
         self._guests = guests
+        self._removed = removed
         self._reactor = reactor
         self._credentials = credentials
         self._factory = factory
@@ -302,6 +333,12 @@ class _HandshakeFactory:
                 transport.abortConnection()
             elif transport.verification.is_guest:
                 transport.replace_protocol(self._reactor, self._credentials, self._guests)
+            elif error := transport.removal_error(self._credentials):
+                reject(error)
+                if self._removed is None:
+                    transport.abortConnection()
+                else:
+                    transport.replace_protocol(self._reactor, self._credentials, self._removed)
             elif not self._any_version and transport.version_error:
                 transport.abortConnection()
                 reject(transport.version_error)
@@ -362,9 +399,10 @@ class TlsEndpoint:
         except CancelledError:
             handshake.transport.abortConnection()
             raise
-        if not self._any_version and transport.version_error:
+        version_error = "" if self._any_version else transport.version_error
+        if refusal := transport.removal_error(self._credentials) or version_error:
             transport.abortConnection()
-            raise HandshakeFailed(transport.version_error)
+            raise HandshakeFailed(refusal)
         protocol = transport.replace_protocol(self._reactor, self._credentials, factory)
         if protocol is None:
             raise NoProtocol

@@ -18,6 +18,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.resources import version
 from penncloud.platform.tls import ADMIN, ANY_ROLE, PeerName
 from penncloud.platform.tls.authority import pin_of
+from penncloud.platform.tls.removed_machines import is_removed, machine_number
 from penncloud.rpc.endpoints import address_text, can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.guests import GuestFactory
@@ -39,18 +40,17 @@ from penncloud.store.coordinator.admission_messages import (
     Withdraw,
 )
 from penncloud.store.coordinator.invitations import (
-    RECORD,
     Invitation,
     Invitations,
     change_invitations,
     read_invitations,
+    removals_in,
 )
-from penncloud.store.coordinator.machines import machine_number, server_id
+from penncloud.store.coordinator.machines import server_id
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.records import Records, read_record
 from penncloud.store.coordinator.shared_authority import SharedAuthority
-from penncloud.store.coordinator.state import Record
 
 # The record that a new machine gets with its certificates.
 CONFIGURATION: Final = "configuration"
@@ -77,12 +77,13 @@ class Admissions:
         self._records = records
         self._authority = authority
         self._nodes = nodes
-        self._barred: tuple[int, frozenset[int]] = (0, frozenset())
         calls = Calls()
         calls.on_call(Check, self._check)
         calls.on_call(Admit, self._admit)
         calls.on_call(Withdraw, self._withdraw)
         self.guests = GuestFactory(environment.reactor, calls)
+        # A removed machine gets only this answer, by which it knows that it has to stop.
+        self.removed = GuestFactory(environment.reactor, Calls(_tell_of_removal))
 
     def serve(self, calls: Calls) -> None:
         calls.check_caller = self._refuse_removed
@@ -93,20 +94,8 @@ class Admissions:
         calls.on_call(Certify, self._certify, (ADMIN,))
 
     def _refuse_removed(self, caller: PeerName) -> None:
-        state = self._raft.state
-        record = state.records.get(RECORD, Record())
-        if record.version != self._barred[0]:
-            self._barred = (record.version, frozenset(Invitations.decode(record.value).barred))
-        if not self._barred[1] or (number := machine_number(caller.id)) not in self._barred[1]:
-            return
-        # A server that was set up by hand on another host may have an id like those of the machine.
-        known = state.nodes.get(caller.id)
-        if known is None or known.node.machine == f"machine-{number}":
-            raise CallFailed(
-                "REMOVED",
-                f"machine-{number} was removed from the cloud; to use it again, run `penncloud join`"
-                " with a new token and an empty data directory",
-            )
+        if is_removed(removals_in(self._raft.state), caller.id):
+            _tell_of_removal(caller)
 
     def _coordinators(self) -> list[str]:
         """Return the addresses of the coordinators, with the dead ones last."""
@@ -194,7 +183,11 @@ class Admissions:
         # A request that cannot be signed must not use the token up.
         self._sign_for(0, call)
         # Servers that were set up by hand may have taken ids of later machines.
-        lowest = max(map(machine_number, self._raft.state.nodes), default=1) + 1
+        taken = list(map(machine_number, self._raft.state.nodes))
+        # The servers still refuse removed machines if the coordinators have lost their state.
+        if self._environment.credentials is not None:
+            taken += self._environment.credentials.removed.numbers
+        lowest = max(taken, default=1) + 1
         after = await self._change(lambda it: it.use(call.secret, call.attempt, now, lowest))
         machine = after.find(call.secret, call.attempt, now).machine
         configuration = await read_record(self._records, CONFIGURATION)
@@ -240,6 +233,14 @@ class Admissions:
         if role not in _MACHINE_ROLES:
             raise CallFailed("FORBIDDEN", f"{role!r} is not a role of a machine's servers")
         return self._authority.require().certify(PeerName.checked(role, node_id), hosts, key)
+
+
+def _tell_of_removal(caller: PeerName) -> None:
+    raise CallFailed(
+        "REMOVED",
+        f"machine-{machine_number(caller.id)} was removed from the cloud; to use it again, run"
+        " `penncloud join` with a new token and an empty data directory",
+    )
 
 
 def _hash_password(password: str) -> str:

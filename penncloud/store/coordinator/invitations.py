@@ -7,13 +7,16 @@ number are one change.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Final
 
 import msgspec
 
+from penncloud.platform.tls.removed_machines import Removals, machine_number
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.admission_messages import InvitationInfo, digest_of
 from penncloud.store.coordinator.records import Records, read_record, update_record
+from penncloud.store.coordinator.state import Record, State
 
 RECORD: Final = "admission"
 MAX_INVITATIONS: Final = 100
@@ -135,6 +138,23 @@ class Invitations(msgspec.Struct):
         self.barred = sorted({*self.barred, machine})
 
 
+def removals_in(state: State) -> Removals:
+    """Return the removed machines in a coordinator's state."""
+    removals: Removals = dict.fromkeys(
+        _barred(state.records.get(RECORD, Record()).value), frozenset()
+    )
+    for node_id, known in state.nodes.items() if removals else ():
+        number = machine_number(node_id)
+        if number in removals and known.node.machine != f"machine-{number}":
+            removals[number] |= {node_id}
+    return removals
+
+
+@lru_cache(1)
+def _barred(value: bytes) -> tuple[int, ...]:
+    return tuple(Invitations.decode(value).barred)
+
+
 async def read_invitations(records: Records) -> Invitations:
     return Invitations.decode((await read_record(records, RECORD)).value)
 
@@ -155,5 +175,5 @@ async def change_invitations(
 
 
 async def bar_machine(records: Records, machine: int) -> None:
-    """Make the coordinators refuse the certificates of a removed machine. Raises as `update_record`."""
+    """Make all servers refuse the certificates of a removed machine. Raises as `update_record`."""
     await change_invitations(records, lambda invitations: invitations.bar(machine))

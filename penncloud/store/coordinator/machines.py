@@ -9,15 +9,13 @@ from typing import Final, Literal
 
 import msgspec
 
-from penncloud.platform.tls import ADMIN
+from penncloud.platform.tls.removed_machines import IDS_PER_MACHINE
 from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.messages import ClusterView, NodeInfo, TabletInfo
 
 MachineState = Literal["live", "degraded", "dead"]
 Level = Literal["any", "some", "nothing", "copying", "unknown"]
 
-# The servers of machine K have the numbers K01, K02 and so on. Those of the first machine begin with 1.
-_IDS_PER_MACHINE: Final = 100
 # Users need a server of each of these roles, if the cloud has the role at all.
 _SERVING_ROLES: Final = ("lb", "http")
 
@@ -49,19 +47,13 @@ class Survival(msgspec.Struct, frozen=True):
 
 def id_numbers(machine: int) -> range:
     """Return the numbers in the ids of a machine's servers."""
-    first = 0 if machine == 1 else machine * _IDS_PER_MACHINE
-    return range(first + 1, (machine + 1) * _IDS_PER_MACHINE)
+    first = 0 if machine == 1 else machine * IDS_PER_MACHINE
+    return range(first + 1, (machine + 1) * IDS_PER_MACHINE)
 
 
 def server_id(role: str, machine: int, index: int = 0) -> str:
     """Return the id of the first server of a role on a machine, or of a later one."""
     return f"{role}-{id_numbers(machine)[index]}"
-
-
-def machine_number(node_id: str) -> int:
-    """Return the number of the machine in an id that `up` or `join` has chosen; 0 for other ids."""
-    found = re.fullmatch(r"[a-z]+-([0-9]{1,9})", node_id)
-    return max(1, int(found[1]) // _IDS_PER_MACHINE) if found else int(node_id == ADMIN)
 
 
 def machine_of(node: NodeInfo | Identity) -> str:

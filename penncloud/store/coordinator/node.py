@@ -159,7 +159,13 @@ class CoordinatorNode:
             key_value_roles=TEXT_ROLES,
         )
         self._listening = await listen_internal(
-            environment, role.host, role.port, switch, RPC_ROLES, guests=self._admissions.guests
+            environment,
+            role.host,
+            role.port,
+            switch,
+            RPC_ROLES,
+            guests=self._admissions.guests,
+            removed=self._admissions.removed,
         )
         own = identity("coordinator", role, self.port, environment.pid)
         try:
@@ -199,6 +205,7 @@ class CoordinatorNode:
             await maybeDeferred(self._listening.stopListening)
         self._api.stop()
         self._admissions.guests.close_all()
+        self._admissions.removed.close_all()
         await self._peers.stop()
         await self._disk.close()
         self._text.close_all()

@@ -38,6 +38,7 @@ from penncloud.store.coordinator.commands import RegisterNode
 from penncloud.store.coordinator.failover import Observations, ServerReport
 from penncloud.store.coordinator.failure_detector import FailureDetector
 from penncloud.store.coordinator.group import COORDINATORS, CoordinatorGroup
+from penncloud.store.coordinator.invitations import removals_in
 from penncloud.store.coordinator.messages import PingResults
 from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import NoLeader, OutcomeUnknown, RaftDriver, accepted
@@ -62,7 +63,7 @@ class Session:
     report: ServerReport | None = None  # None before the first answer to a ping
     live_since: float = 0.0
     is_recording: bool = False
-    known_coordinators: dict[str, str] | None = None  # as last sent to the server
+    known_coordinators: Coordinators | None = None  # as last sent to the server
     # Used by `assignments`: the last confirmed assignment, and when the next ones may be sent.
     assigned: Assign | None = None
     is_assigning: bool = False
@@ -128,7 +129,9 @@ class Servers:
     def update(self) -> None:
         """Adapt to a change of the replicated state or of the leader, before anything else acts on it."""
         self._expect_registered()
-        self._announce_coordinators()
+        removals = removals_in(self._raft.state)
+        self._environment.refuse_machines(removals)
+        self._announce(Coordinators(self._role.id, self._group.addresses(), removals))
         should_ping = self._is_running and not self._raft.hears_leader
         if should_ping and not self._heartbeat.is_running:
             for session in self.sessions.values():
@@ -144,14 +147,11 @@ class Servers:
             if record.node.id not in self.detector:
                 self.detector.expect(record.node.id, record.incarnation, now)
 
-    def _announce_coordinators(self) -> None:
-        """Send the members of the group to the servers that do not know them yet."""
-        coordinators = self._group.addresses()
+    def _announce(self, message: Coordinators) -> None:
+        """Send the members of the group and the removed machines to the servers that do not know them."""
         for session in self.sessions.values():
-            if session.known_coordinators != coordinators:
-                message = Coordinators(self._role.id, coordinators)
-                if self._notify(session, message):
-                    session.known_coordinators = coordinators
+            if session.known_coordinators != message and self._notify(session, message):
+                session.known_coordinators = message
 
     def _notify(self, session: Session, message: msgspec.Struct) -> bool:
         """Send a notification to a server. Return False if that is not possible at the moment."""

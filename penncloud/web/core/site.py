@@ -199,10 +199,9 @@ class WebSite(ClientSite):
     def _check_proxy_token(self, request: WebRequest) -> None:
         received = request.getHeader(PROXY_TOKEN_HEADER.decode())
         request.requestHeaders.removeHeader(PROXY_TOKEN_HEADER)
-        if (
-            received is not None
-            and self._proxy_token
-            and is_same_token(received, self._proxy_token)
+        if received is not None and any(
+            is_same_token(received, each)
+            for each in self.environment.proxy_tokens(self._proxy_token)
         ):
             request.is_proxied = True
             request.channel.trust_balancer()
