@@ -11,7 +11,7 @@ path that the owner sees.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -70,6 +70,8 @@ class Locks:
     can_edit: whether the user may change the locks. Otherwise the methods that do so raise ReadOnlyLocks.
     root, seen_root: path of a shared file or folder for its owner and for the user. Only locks that cover it
         or something below it are included.
+    remove_ended: is called with a user whose lock is in the way. It removes the locks to which the user has
+        lost the right, and returns whether there were any.
     """
 
     def __init__(
@@ -81,6 +83,7 @@ class Locks:
         seen_root: Path = (),
         *,
         can_edit: bool = True,
+        remove_ended: Callable[[str], Awaitable[bool]] | None = None,
     ) -> None:
         self._table = table
         self._row = row
@@ -88,6 +91,7 @@ class Locks:
         self._root = root
         self._seen_root = seen_root
         self._can_edit = can_edit
+        self._remove_ended = remove_ended
 
     async def all(self) -> Sequence[Lock]:
         """Return all locks that have not expired."""
@@ -98,9 +102,22 @@ class Locks:
             if lock.covers(self._root) or is_below(lock.path, self._root)
         ]
 
-    @retry_on_conflict
+    async def despite_ended(self, attempt: Callable[[], Awaitable[None]]) -> None:
+        """Call a function, and again while it raises Locked for a user who has lost the right to the lock."""
+        while True:
+            try:
+                return await attempt()
+            except Locked as error:
+                user = error.lock.user
+                if not (user and self._remove_ended and await self._remove_ended(user)):
+                    raise
+
     async def add(self, lock: Lock) -> None:
         """Raises Locked if the lock conflicts with another one, and TooManyLocks."""
+        await self.despite_ended(lambda: self._add(lock))
+
+    @retry_on_conflict
+    async def _add(self, lock: Lock) -> None:
         lock = msgspec.structs.replace(lock, path=self._original(lock.path))
         locks, version = await self._read()
         for other in locks:

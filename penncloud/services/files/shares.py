@@ -164,21 +164,36 @@ class Shares:
         await _for_each(await self._users(name), self.unmount_if_ended, entry_id)
         await self.remove_ended_locks()
 
-    async def remove_ended_locks(self) -> None:
-        """Remove the locks of users who can no longer edit what they have locked, and so cannot unlock it."""
+    async def remove_ended_locks(self, user: str = "") -> bool:
+        """Remove the locks of users who can no longer edit what they have locked, and so cannot unlock it.
+
+        With `user`, look only at the locks of that one. Return whether any was removed.
+        """
         locks = Locks(self._table, self._row, self._environment.now)
         held = [each for each in await locks.all() if each.user not in ("", self._owner)]
+        held = [each for each in held if user in ("", each.user)]
         if not held:
-            return
+            return False
         ids = {team_folder_id(self._owner), *(each.entry_id for each in await self.grants())}
         found = await Locator(self._tree).entries(ids)
         shared = {(*folder.names, entry.name): entry.id for folder, entry in found}
+        can_edit: dict[tuple[str, tuple[str, ...]], bool] = {}
         for lock in held:
             above = (shared.get(lock.path[: depth + 1]) for depth in range(len(lock.path)))
-            rights = await gather(self.right(each, lock.user) for each in above if each)
-            if max(rights, default=Right.NONE) < Right.EDIT:
+            key = lock.user, tuple(filter(None, above))
+            if key not in can_edit:
+                can_edit[key] = await self._can_edit_any(*key)
+            if not can_edit[key]:
                 with suppress(NoSuchLock):
                     await locks.remove(lock.path, lock.token)
+        return not all(can_edit.values())
+
+    async def _can_edit_any(self, user: str, entry_ids: tuple[str, ...]) -> bool:
+        account = await find_account(self._table, user)
+        if account is None or account.disabled:
+            return False
+        rights = await gather(self.right(each, user) for each in entry_ids)
+        return max(rights, default=Right.NONE) >= Right.EDIT
 
     async def mount_for_group(self, entry_id: str, group: str) -> None:
         await _for_each(await group_members(self._table, group), self.mount_for_member, entry_id)

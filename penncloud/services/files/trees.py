@@ -70,7 +70,15 @@ class Trees:
     ) -> Locks:
         """Return the locks on the files that belong to an owner. See `Locks` for the other arguments."""
         now = self.environment.now
-        return Locks(self.table, files_row(owner), now, root, seen_root, can_edit=can_edit)
+        return Locks(
+            self.table,
+            files_row(owner),
+            now,
+            root,
+            seen_root,
+            can_edit=can_edit,
+            remove_ended=lambda user: self.shares(owner).remove_ended_locks(user),
+        )
 
     async def open_link(self, token: str) -> OpenLink:
         """Return what a link leads to. Raises NoSuchLink."""

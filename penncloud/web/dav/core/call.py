@@ -115,9 +115,19 @@ class Call:
         self, path: Path, *, changes_folder: bool = False, is_tree: bool = False
     ) -> None:
         """Raise Locked unless the client has the locks for a change. See the function `check_locks`."""
-        locks = await self.locks_for(path)
-        tokens = {lock.token for lock in await self.own_locks(path)}
-        check_locks(locks, tokens, path, changes_folder=changes_folder, is_tree=is_tree)
+
+        async def check() -> None:
+            locks = await self.locks_for(path)
+            tokens = {lock.token for lock in await self.own_locks(path)}
+            try:
+                check_locks(locks, tokens, path, changes_folder=changes_folder, is_tree=is_tree)
+            except Locked:
+                self.forget()
+                raise
+
+        if await self.locks_for(path):
+            stored, _ = await self._read_locks(path)
+            await stored.despite_ended(check)
 
     async def remove_locks(self, path: Path) -> None:
         """Remove the locks on a resource that was moved or deleted after `check_locks`."""
