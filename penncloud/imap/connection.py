@@ -107,6 +107,9 @@ class Connection(Protocol, BatchedTimeoutMixin):
             self.transport.pauseProducing()
         self._wake()
 
+    async def confirm_access(self) -> None:
+        """Raise ConnectionLost if the client has lost its right during the running command."""
+
     def _wake(self) -> None:
         received, self._received = self._received, None
         if received is not None:
@@ -199,6 +202,7 @@ class Connection(Protocol, BatchedTimeoutMixin):
             raise ConnectionLost("only one message can be added at a time")
         if end != literal.end:
             raise BadCommand("the command does not end after the announced size of the message")
+        await self.confirm_access()
 
     def discard_input(self) -> None:
         self._buffer.clear()
@@ -211,6 +215,7 @@ class Connection(Protocol, BatchedTimeoutMixin):
         Long responses, and those to many commands that were sent together, give way to other clients here.
         """
         await self._pace.step()
+        await self.confirm_access()
         if self.is_lost:
             raise ConnectionLost("the client has closed the connection")
         self.transport.write(data)

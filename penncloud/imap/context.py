@@ -12,7 +12,8 @@ from penncloud.platform.config import Imap
 from penncloud.platform.connection_table import client_key
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.authentication import ConnectionLogin
+from penncloud.services.identity.login_watches import LoginWatches
 from penncloud.services.mail.listings import Listings
 
 # Fewer than `Passwords` lets one client have waiting.
@@ -27,6 +28,7 @@ class ImapContext:
     ) -> None:
         self.environment = cloud.environment
         self.authenticator = cloud.authenticator
+        self.login_watches = LoginWatches(cloud.table)
         self.quotas = cloud.quotas
         self.mail = cloud.mail
         self.reader = MessageReader(cloud.environment, cloud.mail.bodies)
@@ -38,8 +40,8 @@ class ImapContext:
             _CONCURRENT_LOGINS, MAX_WAITING_LOGINS, MAX_WAITING_LOGINS_PER_CLIENT
         )
 
-    async def log_in(self, name: str, password: str, address: str) -> Account | None:
-        """Like `Authenticator.log_in_program`, but wait while many others log in.
+    async def log_in(self, name: str, password: str, address: str) -> ConnectionLogin | None:
+        """Like `Authenticator.log_in_connection`, but wait while many others log in.
 
         After a restart, all mail programs do that at once, and a refusal makes them ask for the password.
         They wait here, before failed attempts are checked, so that waiting does not allow more guesses.
@@ -47,7 +49,7 @@ class ImapContext:
         return await self._logins.run(
             client_key(address),
             name,
-            lambda: self.authenticator.log_in_program(name, password, address),
+            lambda: self.authenticator.log_in_connection(name, password, address),
         )
 
     async def namespaces(self, user: str, *names: str) -> Namespaces:

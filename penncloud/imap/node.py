@@ -27,7 +27,6 @@ from penncloud.services.cluster.certificates import (
 )
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
-from penncloud.store.table import Subscription
 
 # Keys of [imap] that need no restart.
 _RELOADED_KEYS: Final = frozenset({"max_connections", "max_connections_per_client"})
@@ -49,7 +48,6 @@ class ImapNode:
         self._role = role
         self._table = table
         self.cloud = cloud = Cloud(table, environment, cluster, role)
-        self._deletions_watch: Subscription | None = None
         certificate = create_server_certificate(environment, cluster, role, "[imap]")
         if role.tls_port and certificate is None:
             raise ConfigurationError("[imap]: tls_port needs tls_cert and tls_key, or acme_names")
@@ -88,11 +86,10 @@ class ImapNode:
         if role.tls_port:
             await self._listen(role.host, role.tls_port, services["imaps"])
         token = self._environment.entropy(16).hex()
-        forwarded = ForwardedConnections(reactor, token, services)
+        forwarded = ForwardedConnections(reactor, token, services, self._environment.proxy_tokens)
         forwarded = with_tunnels(reactor, self._environment.credentials, forwarded)
         proxy_port = await self._listen(role.internal_host, role.proxy_port, forwarded)
         self._table.start()
-        self._deletions_watch = self.cloud.deletions.watch(self._connections.check_logins)
         self._certificate_updates.start(self._listening)
         self._registration = self._directory.register(
             identity(
@@ -118,8 +115,6 @@ class ImapNode:
     async def stop(self) -> None:
         """Complete running commands within a time limit, and close all connections."""
         self._certificate_updates.stop()
-        if self._deletions_watch is not None:
-            self._deletions_watch.stop()
         for listening in self._listening:
             await maybeDeferred(listening.stopListening)
         await self._connections.stop()

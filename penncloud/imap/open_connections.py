@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Any, Final, Protocol
 
 from prometheus_client import CollectorRegistry, Gauge
@@ -24,8 +23,6 @@ class Session(Protocol):
     def is_idle(self) -> bool: ...
 
     def say_bye(self, reason: str) -> None: ...
-
-    def check_login(self, names: Collection[str]) -> None: ...
 
     def __hash__(self) -> int: ...
 
@@ -75,11 +72,6 @@ class ImapConnections:
     def remove(self, session: Session) -> None:
         self._sessions.discard(session)
         self._table.remove(session)
-
-    def check_logins(self, names: Collection[str]) -> None:
-        """Check the logins of these users' sessions now, without waiting for the next interval."""
-        for session in list(self._sessions):
-            session.check_login(names)
 
     async def stop(self) -> None:
         """Close all sessions. Running commands are completed first, within a time limit."""

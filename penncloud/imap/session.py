@@ -7,8 +7,9 @@ those during which the client's message numbers must stay the same, and immediat
 from __future__ import annotations
 
 import binascii
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from twisted.internet.defer import Deferred
@@ -31,6 +32,8 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.authentication import ConnectionLogin
+from penncloud.services.identity.login_watches import WatchedLogin
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import (
@@ -48,7 +51,7 @@ from penncloud.store.table import Subscription, Unavailable
 _LOGIN_TIMEOUT_S: Final = 60.0
 # During IDLE, routers would forget a connection without traffic.
 _IDLE_NOTICE_S: Final = 120.0
-# Interval at which the password of a session is checked again. It can have been changed or deleted.
+# Interval at which a login is checked although its account has not changed.
 _CHECK_INTERVAL_S: Final = 60.0
 _MAX_ERRORS: Final = 50
 # A refused message is read to its end up to this size, because clients show no reason if it is interrupted.
@@ -104,12 +107,14 @@ class ImapSession(Connection):
         self._is_closing = False
         self._errors = 0
         self._user = ""  # who has logged in
-        self._login_again: tuple[str, str] | None = None  # username and password
+        self._watched_login: WatchedLogin | None = None
         self._next_check_s = 0.0
         self._folders: FolderCommands | None = None
         self._messages: MessageCommands | None = None
         self._subscriptions: list[Subscription] = []
         self._has_changes = False
+        self._have_members_changed = False
+        self._is_fetching = False
         self._idle: Deferred[None] | None = None  # fired when IDLE has something to do
 
     @property
@@ -131,6 +136,8 @@ class ImapSession(Connection):
         super().connectionLost(reason)
         self._unselect()
         self._connections.remove(self)
+        if self._watched_login is not None:
+            self._context.login_watches.remove(self._watched_login)
 
     def say_bye(self, reason: str) -> None:
         """Tell the client that the server closes the connection, and close it."""
@@ -172,7 +179,7 @@ class ImapSession(Connection):
                 raise BadCommand("invalid tag")
             if command.name not in _LEAVES_FOLDER:
                 await self._check_membership()
-            text = await self._find_method(command.name)(command)
+            text = await self._call(command)
             response = f"OK {text or 'Done'}"
             if not had_condstore and command.name not in ("SELECT", "EXAMINE"):
                 await self._report_condstore()
@@ -198,6 +205,13 @@ class ImapSession(Connection):
         elif command.name == "LOGOUT":
             self._is_closing = True
             self.close()
+
+    async def _call(self, command: Command) -> str | None:
+        self._is_fetching = command.name in ("FETCH", "UID FETCH")
+        try:
+            return await self._find_method(command.name)(command)
+        finally:
+            self._is_fetching = False
 
     async def _report_condstore(self) -> None:
         """Send the modification sequence if CONDSTORE was enabled in an open folder (RFC 7162, 3.1)."""
@@ -342,45 +356,57 @@ class ImapSession(Connection):
     async def _log_in(self, user: str, password: str) -> str:
         delivery = self._context.mail.delivery
         name = delivery.user_name(user)
-        account = await self._context.log_in(name, password, self.client)
-        if account is None:
+        login = await self._context.log_in(name, password, self.client)
+        if login is None:
             self._errors += 1
             raise Refused(
                 "[AUTHENTICATIONFAILED] Wrong username or password. With two-factor authentication,"
                 " use an app password."
             )
-        if not self._connections.add_login(self, account.name):
+        self._user = login.name
+        if self._connections.add_login(self, self._user):
+            self._watch_login(login)
+        else:
             self.say_bye("Too many connections")
-        self._login_again = name, password
-        self._next_check_s = self._context.environment.reactor.seconds() + _CHECK_INTERVAL_S
-        self._user = account.name
         self._folders = FolderCommands(self._context, self, self._user)
         return f"[CAPABILITY {self._capabilities()}] Logged in"
 
-    def check_login(self, names: Collection[str]) -> None:
-        """If one of these users is logged in, check that again before anything else is read or changed."""
-        if self._login_again is not None and self._login_again[0] in names:
-            self._next_check_s = 0.0
-            self._wake_idle()
+    def _watch_login(self, login: ConnectionLogin) -> None:
+        self._next_check_s = self._context.environment.reactor.seconds() + _CHECK_INTERVAL_S
+        self._watched_login = WatchedLogin(
+            self._user,
+            partial(self._context.authenticator.is_still_valid, login, self.client),
+            self._login_ended,
+        )
+        self._context.login_watches.add(self._watched_login)
 
     async def _has_access(self) -> bool:
-        """Return whether the login is still valid, and otherwise close the connection."""
-        now_s = self._context.environment.reactor.seconds()
-        if self._login_again is None or now_s < self._next_check_s:
+        """Return whether the login is still valid. Otherwise the connection is being closed."""
+        login, now_s = self._watched_login, self._context.environment.reactor.seconds()
+        if login is None:
             return True
-        self._next_check_s = now_s + _CHECK_INTERVAL_S
-        name, password = self._login_again
-        try:
-            account = await self._context.authenticator.log_in_program(name, password, self.client)
-        except Unavailable as error:
-            self.log.info("{name}: login not checked: {error}", name=name, error=str(error))
-            return True
-        except PennCloudError:
-            # Otherwise, a client could keep its access by causing too many failed logins.
-            account = None
-        if account is None:
+        if now_s >= self._next_check_s or login not in self._context.login_watches:
+            self._next_check_s = now_s + _CHECK_INTERVAL_S
+            login.check_again()
+        return await login.is_valid()
+
+    async def confirm_access(self) -> None:
+        if self._watched_login is not None and not await self._watched_login.is_valid():
+            raise ConnectionLost("the login has ended")
+        if self._is_fetching and self._have_members_changed and self._messages is not None:
+            self._have_members_changed = False
+            try:
+                with suppress(Unavailable):
+                    await self._context.mail.shared.open(self._messages.access.owner, self._user)
+            except NoSuchMailbox as error:
+                self.transport.abortConnection()
+                raise ConnectionLost("the membership has ended") from error
+
+    def _login_ended(self) -> None:
+        if self._is_fetching:
+            self.transport.abortConnection()  # The client could take BYE for a part of a message.
+        else:
             self.say_bye("Please log in again")
-        return account is not None
 
     async def _enable(self, command: Command) -> None:
         arguments = command.arguments
@@ -407,6 +433,7 @@ class ImapSession(Connection):
 
         IMAP has no other way to take a folder from a client. Raises NoSuchMailbox then, and Unavailable.
         """
+        self._have_members_changed = False
         try:
             if self._messages is not None:
                 await self._messages.check_access()
@@ -441,6 +468,10 @@ class ImapSession(Connection):
         self._has_changes = True
         self._wake_idle()
 
+    def _on_members_change(self, version: int) -> None:
+        self._have_members_changed = True
+        self._on_change(version)
+
     def _wake_idle(self) -> None:
         idle, self._idle = self._idle, None
         if idle is not None:
@@ -458,7 +489,9 @@ class ImapSession(Connection):
         # Watch first, so that no change is missed.
         self._subscriptions = [mailbox.watch(self._on_change)]
         if found.access.is_shared:
-            self._subscriptions.append(self._context.mail.shared.watch_members(self._on_change))
+            self._subscriptions.append(
+                self._context.mail.shared.watch_members(self._on_members_change)
+            )
         try:
             selected = await SelectedFolder.load(
                 self._context.listings, mailbox, status, is_read_only=is_read_only
@@ -514,13 +547,17 @@ class ImapSession(Connection):
         self._connections.set_silent(self, True)
         line = Deferred.fromCoroutine(self.read_line(self._context.config.idle_timeout_s))
         line.addBoth(self._idle_ended)
+        # After these errors the connection is being closed, which ends `line`.
+        with suppress(NoSuchMailbox, ConnectionLost):
+            await self._report_until(line)
+        if (await line).upper() != b"DONE":
+            raise BadCommand("expected DONE")
+
+    async def _report_until(self, line: Deferred[bytes]) -> None:
         # The order matters: the client can end the command while its login is checked.
         while await self._has_access() and not line.called:
             if self._has_changes:
-                try:
-                    await self._report_changes()
-                except NoSuchMailbox:
-                    break  # The connection is being closed, which ends `line`.
+                await self._report_changes()
                 continue
             self._idle = Deferred()
             notice = self.callLater(_IDLE_NOTICE_S, self._wake_idle)
@@ -529,8 +566,6 @@ class ImapSession(Connection):
                 notice.cancel()
             elif not line.called:
                 await self.say("* OK Still here")
-        if (await line).upper() != b"DONE":
-            raise BadCommand("expected DONE")
 
     def _idle_ended(self, line: bytes | Failure) -> bytes | Failure:
         # Later, because IDLE cannot await this result before this method has returned.

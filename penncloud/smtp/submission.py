@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable
 from email.utils import formatdate
 
 from attrs import define, field, frozen
@@ -18,7 +19,7 @@ from penncloud.services.base.addresses import (
     parse_address,
     parse_address_list,
 )
-from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.authentication import Authenticator, ConnectionLogin
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.compose import address_field
 from penncloud.services.mail.destinations import Author, Destination, MembersOnly
@@ -69,8 +70,8 @@ class SubmissionService:
     async def log_in(self, login: str, password: str, client: str) -> UserDelivery | None:
         """Return None if the username or password is wrong. Raises TooManyAttempts, Unavailable."""
         name = self.local_delivery.user_name(login)
-        account = await self.authenticator.log_in_program(name, password, client)
-        return None if account is None else UserDelivery(self, account.name, password, client)
+        found = await self.authenticator.log_in_connection(name, password, client)
+        return None if found is None else UserDelivery(self, found.name, found, client)
 
 
 @frozen
@@ -79,13 +80,12 @@ class UserDelivery:
 
     service: SubmissionService
     user: str
-    _password: str = field(repr=False)
+    _login: ConnectionLogin
     _client: str  # IP address
 
     async def authorize_sender(self, sender: Address | None) -> None:
         """Raise Refusal unless the user can send from this address. Reading receipts have no sender."""
-        # The password can have been changed or deleted since the login.
-        if await self.service.log_in(self.user, self._password, self._client) is None:
+        if not await self.service.authenticator.is_still_valid(self._login, self._client):
             raise Refusal(535, "5.7.8", "The password is no longer valid")
         if sender is not None and not await self.can_send_from(sender):
             raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.user}")
@@ -160,7 +160,13 @@ class UserMessage:
 
     async def _check_author(self) -> None:
         """Raise Refusal unless the user can send from the addresses in the field From."""
-        for each in self._header.authors:
+        await self._check_addresses(self._header.authors)
+        # Recipients see this field, and scripts may have another sender in the envelope.
+        for each in self._header.authors[:1]:
+            await self._message.set_author(each.address)
+
+    async def _check_addresses(self, authors: Iterable[NamedAddress]) -> None:
+        for each in authors:
             try:
                 is_own = await self._delivery.can_send_from(parse_address(each.address))
             except BadAddress:
@@ -168,15 +174,21 @@ class UserMessage:
             if not is_own:
                 text = f"From: {each} is not an address of {self._delivery.user}"
                 raise Refusal(550, "5.7.1", text)
-        # Recipients see this field, and scripts may have another sender in the envelope.
-        for each in self._header.authors[:1]:
-            await self._message.set_author(each.address)
+
+    async def _confirm_rights(self) -> None:
+        """Raise Refusal if the login or the right to an address has ended while the client was sending."""
+        user, sender = self._delivery.user, self._envelope.sender
+        await self._delivery.authorize_sender(sender if sender and sender.local != user else None)
+        await self._check_addresses(
+            each for each in self._header.authors if each.address.rpartition("@")[0] != user
+        )
 
     async def deliver(self) -> None:
         """Send the message. Raises Refusal, Unavailable. After Unavailable, the client can send it again."""
         if not self._header.is_finished:
             await self._store(self._header.finish())
             await self._check_author()
+        await self._confirm_rights()
         await self._scan()
         # A client that did not receive our reply sends the same message again. Without a Message-ID,
         # different messages may have the same content. With other recipients, it is no repetition.

@@ -6,6 +6,9 @@
 import { EventStream } from "./event-stream.js";
 import { eventsWorkerUrl, sessionName } from "./http.js";
 
+// A change of the password ends the session before its response brings a new one. An earlier reload would cancel that request.
+const RELOAD_AFTER_LOGOUT_MS = 3000;
+
 const subscribers = new Map(); // topic -> [{ onEvent, onPosition, onDenied, cursor }]
 const connectionListeners = new Set();
 let send = null; // sends a message to the stream
@@ -91,7 +94,7 @@ function receive(message) {
   } else if (message.kind === "connection") {
     setConnected(message.connected);
   } else if (message.kind === "logout") {
-    location.reload();
+    setTimeout(() => location.reload(), RELOAD_AFTER_LOGOUT_MS);
   }
 }
 

@@ -88,7 +88,6 @@ class LoginTests(SessionTestCase):
         self.assertEqual(await client.line(), "* BYE Please log in again")
 
     async def test_deletion_of_the_account_ends_its_connections_at_once(self):
-        self.world.mail.cloud.deletions.watch(self.world.connections.check_logins)
         waiting, silent = await self.world.client(), await self.world.client()
         other = await self.world.client("alice")
         waiting.sendLine(b"x IDLE")
@@ -478,7 +477,7 @@ class MessageTests(SessionTestCase):
         # The list of folders can be read, but not the new message.
         self.patch(MailboxReader, "messages_after", _unavailable)
         self.assertIn("NO [UNAVAILABLE]", (await client.command("SELECT INBOX"))[-1])
-        self.assertEqual(table.watched_rows(), [])
+        self.assertEqual(table.watched_rows(), [b"user/bob"])
         self.assertEqual((await client.command("FETCH 1 FLAGS"))[-1][:4], "BAD ")
 
 

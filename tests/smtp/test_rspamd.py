@@ -20,10 +20,10 @@ from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed
 from penncloud.smtp.spam_training import SpamTrainer
-from penncloud.smtp.submission import SubmissionService, UserDelivery
+from penncloud.smtp.submission import SubmissionService
 from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
-from tests.services.mail_world import MailWorld
+from tests.services.mail_world import PASSWORD, MailWorld
 from tests.smtp.rspamd_server import GTUBE, MISSING, shared_server
 
 reactor: Any = _reactor
@@ -158,7 +158,7 @@ class RspamdTests(RspamdCase):
         )
 
         async def submit(body: bytes) -> None:
-            message = await UserDelivery(service, "alice", "", "").begin(envelope)
+            message = await (await service.log_in("alice", PASSWORD, "::1")).begin(envelope)
             await message.write(b"From: alice@penncloud\r\nSubject: s\r\n\r\n" + body)
             await message.deliver()
 

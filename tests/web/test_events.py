@@ -142,7 +142,7 @@ class StreamTests(SynchronousTestCase):
         self.assertEqual(request.events(), ["beat"])
 
     def test_stream_ends_with_its_session(self) -> None:
-        """Logging out elsewhere ends the stream at the next heartbeat."""
+        """Logging out elsewhere ends the stream."""
         request = self.open("hint")
         self.wait(self.sessions.end(self.session))
         self.clock.advance(HEARTBEAT_S)

@@ -7,7 +7,6 @@ from twisted.internet.testing import MemoryReactorClock
 
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
-from penncloud.web.core.events import HEARTBEAT_S
 from tests.harness.chat import say
 from tests.harness.memory_table import MemoryTable
 from tests.services.files_case import FilesCase
@@ -98,12 +97,11 @@ class LiveUpdateTests(FilesCase):
         self.run_now(say(self.cloud, "ann", "hello", "12345678"))
         self.assertEqual((bob.events(), carl.events()), (["denied", "chat"], [self.topic]))
 
-    def test_disabled_owner_stops_the_stream_at_the_next_heartbeat(self):
+    def test_disabled_owner_stops_the_stream_at_once(self):
         bob = self.listen("bob", self.topic)
         bob.events()
         self.run_now(self.cloud.accounts.set_enabled("ann", False))
-        self.clock.advance(HEARTBEAT_S)
-        self.assertEqual(bob.events(), ["beat", "denied"])
+        self.assertEqual(bob.events(), ["denied"])
 
     def check_reads_do_not_depend_on_listeners(self, topic, change):
         listeners, reads = [], []

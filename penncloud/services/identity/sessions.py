@@ -204,6 +204,14 @@ class Sessions:
             return _session(name, token, record, profile)
         return await self._renew(profile, token, record, cell.version)
 
+    async def exists(self, session: Session) -> bool:
+        """Return whether nobody has ended a session. Unlike `find`, this never answers from the cache."""
+        column = SESSION_PREFIX + session.id.encode()
+        cell = await self._table.get(user_row(session.name), column, deadline_s=_CACHED_DEADLINE_S)
+        if cell is None:
+            self._cache.pop(session.cookie, None)
+        return cell is not None
+
     async def end(self, session: Session) -> None:
         """Log out. Ending a session twice is no error."""
         self._cache.pop(session.cookie, None)

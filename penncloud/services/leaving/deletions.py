@@ -15,12 +15,11 @@ remove the last two administrators, or an owner and the heir.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
-from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
@@ -50,7 +49,6 @@ from penncloud.store.table import (
     IfVersion,
     PutCell,
     SubOperation,
-    Subscription,
     Table,
     scan_after,
     scan_all,
@@ -244,20 +242,6 @@ class Deletions:
             deleted=tuple(text for part in parts for text in part.deleted),
         )
 
-    def watch(self, check_logins: Callable[[Collection[str]], None]) -> Subscription:
-        """Call a function with the reserved names after each change, so that it can end open connections."""
-
-        async def report() -> None:
-            # Connections also check their logins at intervals.
-            with contextlib.suppress(PennCloudError):
-                cells = scan_all(self._table, DELETIONS, RESERVED_PREFIX, max_value=0)
-                check_logins({c.col.removeprefix(RESERVED_PREFIX).decode() async for c in cells})
-
-        def changed(_version: int) -> None:
-            Deferred.fromCoroutine(report())
-
-        return self._table.watch(DELETIONS, changed)
-
     # -- starting --------------------------------------------------------------------------------------
 
     async def _start(self, name: str, heir: str, actor: str, *, is_group: bool) -> None:
@@ -267,6 +251,9 @@ class Deletions:
             return
         if deletion.stage == "locking":
             await self._accounts.lock(name, heir)
+            account = await self._accounts.get(name)
+            if account is not None and account.is_admin:
+                await self._common.revocations.follow_lost_role(name)
         await self.retry(name)
 
     @retry_on_conflict

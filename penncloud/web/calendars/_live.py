@@ -9,6 +9,7 @@ from attrs import field, frozen
 from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE
 from penncloud.services.calendars.view import PERSONAL_ROWS, CalendarView
 from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import user_row
 from penncloud.services.identity.sessions import Session
 from penncloud.web.calendars._listing import version_of
 from penncloud.web.core.topics import Batch, Event, Feed
@@ -47,4 +48,5 @@ class _CalendarsFeed:
 async def _rows(cloud: Cloud, user: str, views: Sequence[CalendarView]) -> tuple[bytes, ...]:
     rows = await cloud.grants.rows_of_received(FEATURE, user)
     rows |= {PERSONAL_ROWS.row(user), *(CALENDAR_ROWS.row(each.owner) for each in views)}
+    rows |= {user_row(each.owner) for each in views if not each.is_own}  # They can be disabled.
     return tuple(sorted(rows))

@@ -7,7 +7,8 @@ cursors of all topics, so a browser that reconnects with `Last-Event-ID`, to any
 exactly once.
 
 If the user may not see a topic, or no longer, the event `denied` names it. The other topics continue, because
-all tabs of a browser share one stream. It ends with its last topic.
+all tabs of a browser share one stream. It ends with its last topic, or with the event `logout` as soon as its
+session has ended.
 
 The events of some topics (`RowHint`) have no content and only tell the page to reload its data. Each
 stream begins with one, which covers earlier changes.
@@ -28,6 +29,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.services.identity.login_watches import LoginWatches, WatchedLogin
 from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Table, Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
@@ -73,6 +75,7 @@ class Events:
         registry: CollectorRegistry,
     ) -> None:
         self._feeds = Feeds(table)
+        self._logins = LoginWatches(table)
         self._environment = environment
         self._sessions = sessions
         self._topics: dict[str, Topic] = {}
@@ -113,9 +116,11 @@ class Events:
             feeds=self._feeds,
         )
         self._streams.add(stream)
+        self._logins.add(stream.login)
         try:
             await stream.run()
         finally:
+            self._logins.remove(stream.login)
             self._streams.discard(stream)
 
     def _parse_topics(self, text: str) -> dict[str, tuple[Topic, str]]:
@@ -161,6 +166,7 @@ class _Stream:
         feeds: Feeds,
     ) -> None:
         self.session = session
+        self.login = WatchedLogin(session.name, partial(sessions.exists, session), self._log_out)
         self._request = request
         self._listeners = {
             name: _Listener(topic, parameter, cursors.get(name, ""), partial(self._notice, name))
@@ -172,6 +178,7 @@ class _Stream:
         # The topics that may have new events, in the order of their changes.
         self._changed = dict.fromkeys(topics)
         self._ended = False
+        self._is_logged_out = False
         self._beat_due_s = reactor.seconds() + HEARTBEAT_S
         self._beat_timer: Any = None
         self._wakeup: Deferred[None] | None = None
@@ -190,6 +197,8 @@ class _Stream:
                     await self._send_change()
                 else:
                     await self._sleep()
+            if self._is_logged_out:
+                await self._send("logout")
         except ClientGone:
             return
         finally:
@@ -203,6 +212,10 @@ class _Stream:
     def end(self) -> None:
         self._ended = True
         self._wake()
+
+    def _log_out(self) -> None:
+        self._is_logged_out = True
+        self.end()
 
     async def _send_change(self) -> None:
         """Send new events of the topic that has waited longest."""
@@ -226,6 +239,8 @@ class _Stream:
         if batch.more:
             self._changed[name] = None
         for event in batch.events:
+            if not await self.login.is_valid():
+                return
             listener.cursor = event.cursor
             await self._send(name, event.json)
 
@@ -265,12 +280,11 @@ class _Stream:
         except Unavailable:
             alive = self.session
         if alive is None:
-            await self._send("logout")
-            self._ended = True
+            self._log_out()
         elif not self._ended:
             # Not a comment, because scripts cannot see comments.
             await self._send("beat")
-            # Access can also end without a change of a watched row, as when an owner is disabled.
+            # A notification can be late, as when the store does not accept a watch.
             with suppress(Unavailable):
                 for name, listener in list(self._listeners.items()):
                     if not isinstance(listener.feed, FullyStampedFeed):

@@ -8,6 +8,7 @@ from attrs import field, frozen
 
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares import Shares
+from penncloud.services.identity.accounts import user_row
 from penncloud.services.identity.sessions import Session
 from penncloud.web.core.topics import Batch, Event, Feed
 
@@ -33,7 +34,7 @@ class _ShareFeed:
 
     @property
     def rows(self) -> Sequence[bytes]:
-        return self._shares.watched_rows
+        return *self._shares.watched_rows, user_row(self._owner)  # The owner can be disabled.
 
     async def read(self, cursor: str, version: int) -> Batch:
         etag, stamp = await self._shares.state(self._entry_id)
