@@ -142,7 +142,7 @@ class SiteServer:
         statics.mount(app)
         mount_app(app, self.context, statics)
         certificates.mount(app, self.context, proxy_token)
-        app.route("/events")(self.context.events.serve)
+        app.route("/events", checks_login=True)(self.context.events.serve)
         for package in _PACKAGES:
             package.mount(app, self.context)
         lb_host = urlsplit(role.lb_url).hostname or ""

@@ -153,6 +153,11 @@ class Home(Transfers):
         place = await self._places.find_shared(entry_id)
         return None if place is None else place.tree.user
 
+    async def confirm_share(self, shared: str) -> None:
+        """Raise NoSuchEntry if a result of `share_of` has ended. This uses nothing that was read ahead."""
+        trees = self._trees.direct or self._trees
+        await Places(trees.tree(self._user), trees).shared(shared)
+
     async def shared_ids(self, folder_id: str) -> frozenset[str]:
         """Return `Shares.shared_ids` of the team folder in which a folder is, or else of the user."""
         team = await self.team_of(folder_id)
@@ -524,6 +529,13 @@ class Home(Transfers):
 
         etags = await self._trees.shared_etags.get(self._user, await self._own.mounts(), read)
         return [etag for _, etag in sorted(etags.items()) if etag]
+
+
+def share_of(entry: Entry) -> str:
+    """Return the id of the shared file or folder through which a `Home` has returned an entry, or ""."""
+    if entry.owner:
+        return entry.id.partition(SEPARATOR)[0]
+    return entry.folder.rpartition(SEPARATOR)[0]
 
 
 async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:

@@ -354,8 +354,7 @@ async def delete_calendar_event(
 @api.route("GET", _CALENDAR + "/export", *_REFUSALS)
 async def export_calendar(call: Call, calendar: str) -> FileResponse:
     """Download a calendar as an iCalendar file."""
-    view = await call.cloud.calendars.open(call.user, calendar)
-    return FileResponse(partial(send_calendar, view=view))
+    return FileResponse(partial(send_calendar, calendars=call.cloud.calendars, key=calendar))
 
 
 @api.route(
@@ -366,8 +365,11 @@ async def import_calendar(call: Call, file: FileBody, calendar: _Line = "") -> I
 
     Without `calendar`, each goes into your calendar with its name, which is created if necessary.
     """
-    target = await call.cloud.calendars.open(call.user, calendar) if calendar else None
+    if calendar:
+        await call.cloud.calendars.open(call.user, calendar)
     data = b"".join([piece async for piece in file.pieces])
+    # The right can have ended during the upload.
+    target = await call.cloud.calendars.open(call.user, calendar) if calendar else None
     return await import_file(call.cloud.calendars, call.user, data, target)
 
 

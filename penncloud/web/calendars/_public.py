@@ -43,6 +43,7 @@ def mount_public(app: Application, context: WebContext) -> None:
         view = await sharing.open_link(owner, name.removesuffix(".ics"))
         request.setHeader("x-robots-tag", "noindex")
         if name.endswith(".ics"):
+            request.rights.hold(partial(sharing.open_link, owner, name.removesuffix(".ics")))
             return await _send_feed(request, view)
         zone = find_zone((await cloud.people.get(owner)).time_zone)
         first = _month(request, datetime.fromtimestamp(cloud.environment.now(), zone or UTC).date())

@@ -6,9 +6,10 @@ from functools import partial
 from urllib.parse import quote
 
 from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
+from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
 from penncloud.services.calendars.leaving import as_file, file_name
-from penncloud.services.calendars.view import CalendarView, NotAllowed
+from penncloud.services.calendars.view import NotAllowed
 from penncloud.services.identity.collections import NoSuchCollection
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import FORM_BYTES, Application
@@ -45,7 +46,7 @@ class TransferPages(Pages):
         return await self._page(request, report=report)
 
     async def export(self, request: WebRequest, key: str) -> None:
-        await send_calendar(request, await self._cloud.calendars.open(request.login.name, key))
+        await send_calendar(request, self._cloud.calendars, key)
 
     async def _page(
         self, request: WebRequest, problem: str = "", report: ImportReport | None = None
@@ -61,7 +62,9 @@ class TransferPages(Pages):
         )
 
 
-async def send_calendar(request: WebRequest, view: CalendarView) -> None:
+async def send_calendar(request: WebRequest, calendars: Calendars, key: str) -> None:
+    view = await calendars.open(request.login.name, key)
+    request.rights.hold(partial(calendars.open, request.login.name, key))
     request.setHeader("content-type", "text/calendar; charset=utf-8")
     name = quote(file_name(view), safe="")
     request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")

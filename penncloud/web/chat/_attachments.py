@@ -17,7 +17,7 @@ from msgspec import Meta
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.chat.access import Access
+from penncloud.services.chat.access import Access, open_channel
 from penncloud.services.chat.attachments import (
     MAX_ATTACHMENT_BYTES,
     AttachmentTooLarge,
@@ -131,6 +131,13 @@ async def _store(
     return (await attachments.set_preview(access, entry.id, *picture_size(picture))).attachment
 
 
+async def _send(
+    context: WebContext, access: Access, entry: Entry, request: WebRequest, *, view: bool
+) -> None:
+    request.rights.hold(partial(open_channel, context.table, access.user, access.channel.id))
+    await send_content(request, _contents(context), entry, view)
+
+
 class _AttachmentRoutes(ChatPages):
     async def upload(self, request: WebRequest, name: str) -> bytes:
         """Store the body as a file with the `name` in the query."""
@@ -168,7 +175,7 @@ class _AttachmentRoutes(ChatPages):
             head = contents.read(entry, 0, MAX_TEXT_BYTES)
             return await viewer_page(context, request, described, access.channel.url(), head)
         if not (query.text("inline", "") or query.text("picture", "")):
-            await send_content(request, contents, entry, bool(query.text("view", "")))
+            await _send(context, access, entry, request, view=bool(query.text("view", "")))
             return None
         request.setHeader("etag", f'"{entry.etag}"')
         if is_cached(request, entry):
@@ -207,8 +214,7 @@ async def download_chat_attachment(call: Call, name: str, id: str) -> FileRespon
     """Download a file of a message, or with the header Range a part of it."""
     access = await call.cloud.chat.channels.open(call.user, name)
     entry = _entry(await call.cloud.chat.attachments.find(access, id))
-    contents = _contents(call.context)
-    return FileResponse(lambda request: send_content(request, contents, entry, view=False))
+    return FileResponse(partial(_send, call.context, access, entry, view=False))
 
 
 def mount(app: Application, context: WebContext) -> None:

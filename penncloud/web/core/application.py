@@ -35,6 +35,7 @@ from penncloud.store.table import InvalidRequest, StorageFull
 from penncloud.web.core.body import MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT, BodySlots
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import (
+    AccessEnded,
     BodyTooLarge,
     ClientGone,
     TooManyBodies,
@@ -76,6 +77,7 @@ class Route:
     error_body: ErrorBody | None
     errors: ErrorStatuses
     log_in: LogIn
+    checks_login: bool
 
 
 class Application(Klein):
@@ -107,6 +109,7 @@ class Application(Klein):
         error_body: ErrorBody | None = None,
         log_in: LogIn | None = None,
         errors: ErrorStatuses | None = None,
+        checks_login: bool = False,
         **rule: Any,
     ) -> Callable[[_Handler], _Handler]:
         """Register the decorated function, which is called with the request and the variables in `url`.
@@ -119,6 +122,7 @@ class Application(Klein):
         error_body: returns the body of error responses. Otherwise it is a page, or JSON for scripts.
         errors: the status for errors of services, whose text is the message. The first matching class counts.
         log_in: logs in a program, or raises WebError. By default, it uses HTTP Basic authentication.
+        checks_login: the function notices the end of the login itself. Otherwise `request.rights` does.
         """
         log_in = log_in or self._log_in_program
         if max_body_bytes is None:
@@ -132,6 +136,7 @@ class Application(Klein):
             error_body,
             errors or {},
             log_in,
+            checks_login,
         )
 
         def register(function: _Handler) -> _Handler:
@@ -183,6 +188,7 @@ class Application(Klein):
                 raise WebError(status, sentence(error)) from error
             finally:
                 self._slots_for(route, request).release(_slot_name(request), request.body)
+                request.rights.release()
 
         return self._shield(Deferred.fromCoroutine(respond()))
 
@@ -208,6 +214,7 @@ class Application(Klein):
             raise self._login_required(request)
         if route.access == "admin" and not request.login.is_admin:
             raise WebError(403, "Only administrators can see this page.")
+        self._hold_login(route, request, has_password=has_password)
         body = request.body
         may_grow = body.length is None and not body.is_complete
         may_be_large = request.session is not None or route.streamed
@@ -220,6 +227,18 @@ class Application(Klein):
             if token is None and not route.streamed:
                 token = request.form().text("csrf", "")
             request.check_csrf(token or "")
+
+    def _hold_login(self, route: Route, request: WebRequest, *, has_password: bool) -> None:
+        if route.access == "public" or route.checks_login:
+            return
+        if has_password:
+            request.rights.hold(partial(route.log_in, request))
+        else:
+            request.rights.hold(partial(self._confirm_session, request.login))
+
+    async def _confirm_session(self, session: Session) -> None:
+        if not await self._context.cloud.sessions.exists(session):
+            raise WebError(401, "Please log in.")
 
     def _slots_for(self, route: Route, request: WebRequest) -> BodySlots:
         size = request.body.length or route.max_body_bytes
@@ -308,7 +327,7 @@ class Application(Klein):
     async def _handle_error(self, request: WebRequest, failure: Failure) -> bytes | None:
         """Respond to a request whose route, or the search for it, failed. Called by Klein."""
         if request.startedWriting:
-            if not failure.check(ClientGone):
+            if not failure.check(ClientGone, AccessEnded):
                 self.log.failure("a response failed after its start", failure)
             # Otherwise the response would look complete.
             request.channel.forceAbortClient()

@@ -16,6 +16,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.web.core.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
+from penncloud.web.core.held_rights import HeldRights
 
 # Unread bytes at which the connection is paused. One read from the socket (up to 512 KiB) can be added.
 HIGH_WATER: Final = 256 * 1024
@@ -38,6 +39,7 @@ class Body:
     length: the announced length, or None.
     limit: maximum length.
     pause, resume: stop and continue reading from the connection.
+    rights: are confirmed before each piece, and before the end.
     """
 
     def __init__(
@@ -47,12 +49,15 @@ class Body:
         limit: int,
         pause: Callable[[], None],
         resume: Callable[[], None],
+        *,
+        rights: HeldRights | None = None,
     ) -> None:
         self._clock = clock
         self.length = length
         self._limit = limit
         self._pause = pause
         self._resume = resume
+        self._rights = rights
         self._pieces: deque[bytes] = deque()
         self._unread_bytes = 0
         self.received_bytes = 0
@@ -70,8 +75,14 @@ class Body:
     async def read(self) -> bytes:
         """Return the next piece, or b"" at the end.
 
-        Raises ClientGone, BodyTooLarge, TooSlow, and the error passed to `interrupt`.
+        Raises ClientGone, BodyTooLarge, TooSlow, AccessEnded, and the error passed to `interrupt`.
         """
+        piece = await self._next_piece()
+        if self._rights is not None:
+            await self._rights.confirm()
+        return piece
+
+    async def _next_piece(self) -> bytes:
         if self.on_first_read is not None:
             on_first_read, self.on_first_read = self.on_first_read, None
             on_first_read()

@@ -20,6 +20,10 @@ class WebError(PennCloudError):
         self.headers = dict(headers or {})
 
 
+class AccessEnded(WebError):
+    """A right has ended during the transfer of a request or a response."""
+
+
 class ClientGone(PennCloudError):
     """The client closed the connection before the request or the response was complete."""
 

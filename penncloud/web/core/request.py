@@ -38,6 +38,7 @@ from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
 from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.forms import MAX_TEXT_BYTES, Form, parse_form, parse_multipart
+from penncloud.web.core.held_rights import HeldRights
 from penncloud.web.core.security import (
     HostNames,
     has_control_character,
@@ -78,6 +79,7 @@ class WebRequest(Request):
         self._clock: Any = channel.site.reactor
         self.environment: Environment = cast(Any, channel.site).environment
         self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
+        self.rights = HeldRights(self._clock)
         # The body of an ordinary route.
         self.data = b""
         self.visitor_token = ""
@@ -125,7 +127,14 @@ class WebRequest(Request):
         if (length or 0) > limit:
             raise WebError(413, f"The maximum is {limit:,} bytes.")
         channel = self.channel
-        self.body = Body(self._clock, length, limit, channel.pause_client, channel.resume_client)
+        self.body = Body(
+            self._clock,
+            length,
+            limit,
+            channel.pause_client,
+            channel.resume_client,
+            rights=self.rights,
+        )
         self.body.on_first_read = self._send_continue
         self._waits_for_body = not is_streamed
 
@@ -195,7 +204,11 @@ class WebRequest(Request):
         super().write(data)
 
     async def send(self, data: bytes) -> None:
-        """Write a part of the response and wait until the client has room for more. Raises ClientGone."""
+        """Write a part of the response and wait until the client has room for more.
+
+        Raises ClientGone, AccessEnded.
+        """
+        await self.rights.confirm()
         if self._disconnected:
             raise ClientGone("the client closed the connection")
         if self._flow_control is None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from typing import Final
 from urllib.parse import quote
 
@@ -12,6 +13,7 @@ from penncloud.services.base.http_dates import http_date
 from penncloud.services.base.media_types import media_type
 from penncloud.services.files.contents import Reader
 from penncloud.services.files.entries import Entry
+from penncloud.services.files.home import Home, share_of
 from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -50,6 +52,8 @@ async def send_content(request: WebRequest, home: Reader, entry: Entry, view: bo
         request.write(b"")
         request.finish()
         return
+    if isinstance(home, Home) and (shared := share_of(entry)):
+        request.rights.hold(partial(home.confirm_share, shared))
     await request.send_all(home.read(entry, requested.start, requested.length))
 
 

@@ -6,6 +6,7 @@ import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import date
+from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -157,6 +158,7 @@ class LinkPages(FilePages):
             if wants_content:
                 raise WebError(403, "Enter the password of the link first.")
             return await self._password_page(request, opened)
+        request.rights.hold(partial(self._confirm, opened.link))
         tree = self._cloud.files.tree(opened.owner)
         names = names_of(path)
         folder, found = await tree.walk(names, opened.entry.id)
@@ -206,9 +208,17 @@ class LinkPages(FilePages):
         opened = await self._cloud.files.open_link(token)
         if not opened.link.can_upload or not await self._is_unlocked(request, opened):
             raise WebError(403, "You can't upload files here.")
+        request.rights.hold(partial(self._confirm, opened.link))
         form = FormUpload(request, self._cloud.files.tree(opened.owner, VISITOR), opened.entry.id)
         stored = await form.receive()
         return await self._page(request, opened, "upload", opened.entry, stored=stored)
+
+    async def _confirm(self, link: Link) -> None:
+        """Raise NoSuchLink if a link has ended, gives another right or has a new password."""
+        current = (await self._cloud.files.open_link(link.token)).link
+        has_new_password = current.password_hash not in ("", link.password_hash)
+        if has_new_password or current.can_upload != link.can_upload:
+            raise NoSuchLink
 
     async def _is_unlocked(self, request: WebRequest, opened: OpenLink) -> bool:
         if not opened.link.password_hash:

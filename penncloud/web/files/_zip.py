@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import Final
 
 from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
-from penncloud.services.files.home import Home, list_all
+from penncloud.services.files.home import Home, list_all, share_of
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import existing_entry, read_arguments
@@ -63,9 +64,14 @@ async def send_zip(
     """Send a zip file with files and folders. Raises FilesError or WebError before the response begins."""
     pace = Pace(request.environment)
     kept: list[tuple[str, Entry]] = []
+    shares: set[str] = set()
     async for each in _find_members(home, selected, pace):
+        shares.add(share_of(each[1]))
         if len(kept) <= _KEPT_MEMBERS:
             kept.append(each)
+    if isinstance(home, Home):
+        for shared in shares - {""}:
+            request.rights.hold(partial(home.confirm_share, shared))
 
     async def members() -> AsyncIterator[Member]:
         if len(kept) <= _KEPT_MEMBERS:

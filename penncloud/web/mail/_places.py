@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from functools import wraps
+from functools import partial, wraps
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -83,14 +83,18 @@ class Places:
         statuses = {NoSuchMailbox: 404, MailboxClosed: 404, ReadOnlyMailbox: 403, **(errors or {})}
         shared = self._context.cloud.mail.shared
 
+        async def open_mailbox(owner: str, user: str) -> MailboxAccess:
+            access = await shared.open(owner, user)
+            if needs_editor:
+                access.check_editable()
+            return access
+
         def register(handler: _Handler) -> None:
             @wraps(handler)
             async def respond(request: WebRequest, group: str = "", **values: Any) -> bytes | None:
                 user = request.login.name
-                access = await shared.open(group or user, user)
-                if needs_editor:
-                    access.check_editable()
-                _places[request] = Place(access)
+                _places[request] = Place(await open_mailbox(group or user, user))
+                request.rights.hold(partial(open_mailbox, group or user, user))
                 return await handler(request, **values)
 
             for start in ["/mail"] if is_personal else ["/mail", "/mail/@<group>"]:

@@ -61,6 +61,7 @@ class _Refused(PennCloudError):
 
 
 # These concern one file. The others end the request.
+_LOCKED_OUT: Final = "the password is no longer valid, or the account has been disabled"
 _FILE_ERRORS: Final = (FilesError, Locked, QuotaExceeded, UploadExpired, _Refused)
 
 
@@ -76,6 +77,7 @@ def mount_bulk(app: Application, context: WebContext) -> None:
         methods=["POST"],
         access="program",
         streamed=True,
+        checks_login=True,
         max_body_bytes=context.config.max_upload_bytes,
         error_body=error_body,
     )
@@ -119,7 +121,7 @@ class _BulkUpload:
                 await self.store_batch()
             if part.size > _BATCH_BYTES:
                 account = await self._account()
-                await self._store(part, path, parts.content(), account)
+                await self._store(part, path, self._confirmed(parts.content()), account)
                 continue
             self._batch[path] = part, b"".join([piece async for piece in parts.content()])
             size = sum(each.size for each, _ in self._batch.values())
@@ -134,6 +136,13 @@ class _BulkUpload:
             await gather(
                 self._store(part, path, content, account) for path, (part, content) in batch.items()
             )
+
+    async def _confirmed(self, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+        """Yield the content of a large file, and fail at its end if the login has ended meanwhile."""
+        async for piece in content:
+            yield piece
+        if await self._account() is None:
+            raise _Refused(_LOCKED_OUT)
 
     async def _account(self) -> Account | None:
         """Return the account if the login still works. The request can have begun long ago."""
@@ -152,7 +161,7 @@ class _BulkUpload:
         home = self._cloud.files.for_request(account).home(self._user)
         try:
             if account is None:
-                raise _Refused("the password is no longer valid, or the account has been disabled")
+                raise _Refused(_LOCKED_OUT)
             entry = await _store_file(home, part, path, content)
         except _FILE_ERRORS as error:
             self.results[name] = {"error": True, "message": sentence(error)}
@@ -224,8 +233,12 @@ async def _store_file(
 
 async def _check_locks(home: Home, path: Path, existing: Entry | None) -> None:
     """Raise Locked if the file is locked. A part cannot have the token."""
-    locks = await (await home.locks(path)).all()
-    check_locks(locks, (), path, changes_folder=existing is None)
+    locks = await home.locks(path)
+
+    async def check() -> None:
+        check_locks(await locks.all(), (), path, changes_folder=existing is None)
+
+    await locks.despite_ended(check)
 
 
 def _check(checksum: Checksum) -> None:

@@ -241,10 +241,15 @@ class Home(ResourceTree[Node[F]]):
     async def write(
         self, target: Target[Node[F]], content: bytes | AsyncIterator[bytes], *, overwrite: bool
     ) -> Node[F]:
+        if isinstance(target, _Place):
+            self.request.rights.hold(partial(self._confirm_writable, target.folder.key))
         data = content if isinstance(content, bytes) else await self._receive(content)
         node = await self.put(target, data, overwrite=overwrite)
         node.is_altered = node.stored is None or self.content(node.stored) != data
         return node
+
+    async def _confirm_writable(self, key: str) -> None:
+        check_may_write(await self.folder(key))
 
     async def _receive(self, pieces: AsyncIterator[bytes]) -> bytes:
         if (self.request.body.length or 0) > MAX_OBJECT_BYTES:

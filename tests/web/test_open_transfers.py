@@ -1,0 +1,192 @@
+"""Downloads and uploads end with their right. Each is also shown to go on while the right lasts."""
+
+import hashlib
+import random
+
+from msgspec.structs import replace
+from twisted.internet.testing import MemoryReactorClock
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.calendars.view import SEPARATOR
+from penncloud.services.files.entries import ROOT
+from penncloud.services.identity.collections import DEFAULT
+from penncloud.services.identity.sessions import csrf_token
+from tests.harness.chat import attach
+from tests.harness.slow_client import SlowClient
+from tests.imap.world import HELLO
+from tests.web.api.case import PASSWORD, basic
+from tests.web.frontend import start_frontend
+
+CONTENT = random.Random(1).randbytes(2_200_000)
+SMALL = CONTENT[:100_000]
+EVENT = (
+    b"BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:a\r\nDTSTART:20300101T100000Z\r\n"
+    b"DESCRIPTION:%s\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n" % (b"x" * 100_000)
+)
+OF_LAB = f"lab{SEPARATOR}{DEFAULT}"
+VISITOR = "v" * 32
+
+
+class TransferTests(SynchronousTestCase):
+    """ann shares `data`, which has the file `big`, with the group `lab`. bob is a member."""
+
+    def setUp(self):
+        self.do, self.clock = self.successResultOf, MemoryReactorClock()
+        self.frontend = start_frontend(self.clock)
+        self.cloud = cloud = self.frontend.context.cloud
+        self.do(cloud.accounts.create("ann", PASSWORD))
+        self.session = self.do(
+            cloud.sessions.start(self.do(cloud.accounts.create("bob", PASSWORD)))
+        )
+        self.do(cloud.groups.create("lab", members=["ann", "bob"]))
+        self.home, self.shares = cloud.files.home("ann"), cloud.files.shares("ann")
+        self.folder = self.do(self.home.create_folder(ROOT, "data"))
+        self.file = self.do(self.home.create_file(self.folder.id, "big", CONTENT))
+        self.do(self.shares.share(self.folder, "lab", can_edit=True, is_group=True))
+        self.browser = {
+            "Cookie": f"penncloud_session={self.session.cookie}",
+            "X-CSRF-Token": self.session.csrf,
+        }
+        self.app = {"Authorization": basic("bob")}
+
+    def begin(self, request, headers, *, is_slow=False):
+        client = SlowClient(self.frontend.site)
+        self.addCleanup(client.close)
+        client.is_slow = is_slow
+        lines = [f"{request} HTTP/1.1", "Host: 127.0.0.1", *map(": ".join, headers.items())]
+        return client, client.send("\r\n".join([*lines, "", ""]).encode())
+
+    def check_downloads_end(self, change, headers, *paths):
+        def begin(path):
+            client, start = self.begin(f"GET {path}", headers, is_slow=True)
+            self.assertEqual(start[:12], b"HTTP/1.1 200", path)
+            self.clock.advance(1)
+            return client
+
+        for path in paths:
+            client = begin(path)
+            self.assertEqual((bool(client.read_rest()), client.disconnecting), (True, False), path)
+        clients = {path: begin(path) for path in paths}
+        self.do(change)
+        for path, client in clients.items():
+            self.assertEqual((len(client.read_rest()), client.disconnecting), (0, True), path)
+
+    def upload(self, request, headers, body, change=None):
+        """Return the status of a request whose last bytes arrive after a second, and after a change."""
+        client, answer = self.begin(request, headers | {"Content-Length": str(len(body))})
+        answer += client.send(body[:-1000])
+        self.clock.advance(1)
+        if change is not None:
+            self.do(change)
+        return int((answer + client.send(body[-1000:])).split()[1])
+
+    def names(self):
+        return [each.name for each in self.do(self.home.list(self.folder.id)).entries]
+
+    def leave(self):
+        return self.cloud.groups.remove("lab", "bob")
+
+    def test_downloads_end_with_the_session(self):
+        logout = self.cloud.sessions.end(self.session)
+        self.check_downloads_end(
+            logout, self.browser, "/files/data/big", f"/file/zip?folder={ROOT}"
+        )
+
+    def test_download_ends_with_the_password(self):
+        change = self.cloud.accounts.set_password("bob", "another password")
+        self.check_downloads_end(change, self.app, "/remote.php/dav/files/bob/data/big")
+
+    def test_export_ends_when_the_administrator_is_demoted(self):
+        self.do(self.cloud.accounts.set_administrator("bob", True))
+        token, _ = self.do(self.cloud.api_tokens.create("bob", "t", ["admin"], None, actor="bob"))
+        change = self.cloud.accounts.set_administrator("bob", False)
+        headers = {"Authorization": f"Bearer {token}"}
+        self.check_downloads_end(change, headers, "/api/v1/users/ann/export")
+
+    def test_downloads_end_with_the_share(self):
+        paths = "/files/data/big", f"/file/zip?folder={ROOT}", "/remote.php/dav/files/bob/data/big"
+        self.check_downloads_end(self.leave(), self.browser | self.app, *paths)
+
+    def test_download_of_a_shared_file_ends_when_its_owner_is_disabled(self):
+        self.do(self.shares.share(self.file, "bob", can_edit=False))
+        change = self.cloud.accounts.set_enabled("ann", False)
+        self.check_downloads_end(change, self.browser, "/files/big")
+
+    def test_downloads_end_when_the_link_is_deleted_or_restricted(self):
+        for change in (
+            lambda link: self.shares.delete_link(link.token),
+            lambda link: self.shares.change_link(replace(link, password_hash="new")),
+            lambda link: self.shares.change_link(replace(link, can_upload=True)),
+        ):
+            link = self.do(self.shares.create_link(self.folder))
+            paths = (f"/s/{link.token}{path}?download=1" for path in ("", "/big"))
+            self.check_downloads_end(change(link), {}, *paths)
+
+    def test_downloads_of_what_a_group_has_end_with_the_membership(self):
+        async def pieces():
+            yield HELLO + b"text\r\n" * 400_000
+
+        async def add_mail(mailbox):
+            async with mailbox.storing(pieces()) as entry:
+                return await mailbox.additions.add("inbox", entry)
+
+        self.do(
+            self.cloud.groups.update("lab", has_mailbox=True, has_channel=True, has_calendar=True)
+        )
+        uid = self.do(add_mail(self.cloud.mail.delivery.mailbox("lab")))
+        attachment = self.do(attach(self.cloud, "bob", "big", CONTENT, channel="lab"))
+        self.upload(f"PUT /calendars/bob/{OF_LAB}/a.ics", self.app, EVENT)
+        self.check_downloads_end(
+            self.leave(),
+            self.browser | self.app,
+            f"/mail/@lab/inbox/{uid}/raw",
+            f"/api/v1/chat/channels/lab/attachments/{attachment}",
+            f"/calendar/{OF_LAB}/export",
+        )
+
+    def test_upload_ends_with_the_session(self):
+        request = f"PUT /file/content?folder={self.folder.id}:{self.folder.id}&name="
+        self.assertEqual(self.upload(request + "early", self.browser, SMALL), 201)
+        logout = self.cloud.sessions.end(self.session)
+        self.assertEqual(self.upload(request + "late", self.browser, SMALL, logout), 401)
+        self.assertEqual(self.names(), ["big", "early"])
+
+    def test_large_file_in_a_bulk_upload_ends_with_the_login(self):
+        content = CONTENT * 2
+        headers = self.app | {"Content-Type": "multipart/related; boundary=b"}
+        for name, change in (
+            ("early", None),
+            ("late", self.cloud.accounts.set_enabled("bob", False)),
+        ):
+            head = (
+                f"--b\r\nX-File-Path: /data/{name}\r\nContent-Length: {len(content)}\r\n"
+                f"X-File-MD5: {hashlib.md5(content).hexdigest()}\r\n\r\n"
+            )
+            body = head.encode() + content + b"\r\n--b--\r\n"
+            self.upload("POST /remote.php/dav/bulk", headers, body, change)
+        self.assertEqual(self.names(), ["big", "early"])
+
+    def test_upload_ends_with_its_link(self):
+        token = self.do(self.shares.create_link(self.folder, can_upload=True)).token
+        headers = {
+            "Cookie": f"penncloud_visitor={VISITOR}",
+            "Content-Type": "multipart/form-data; boundary=b",
+        }
+        body = (
+            b'--b\r\nContent-Disposition: form-data; name="csrf"\r\n\r\n%s\r\n--b\r\n'
+            b'Content-Disposition: form-data; name="file"; filename="new"\r\n\r\n%s\r\n--b--\r\n'
+        ) % (csrf_token(VISITOR).encode(), SMALL)
+        request = f"POST /s/{token}/upload"
+        self.assertEqual(self.upload(request, headers, body), 200)
+        self.assertEqual(self.upload(request, headers, body, self.shares.delete_link(token)), 403)
+        self.assertEqual(self.names(), ["big", "new"])
+
+    def test_uploads_of_events_end_with_the_membership(self):
+        self.do(self.cloud.groups.update("lab", has_calendar=True))
+        for request, body, refusal in (
+            (f"PUT /calendars/bob/{OF_LAB}/a.ics", EVENT, 403),
+            (f"POST /api/v1/calendar-imports?calendar={OF_LAB}", EVENT, 404),
+        ):
+            self.assertLess(self.upload(request, self.app, body), 300, request)
+            self.assertEqual(self.upload(request, self.app, body, self.leave()), refusal, request)
+            self.do(self.cloud.groups.add("lab", "bob"))
