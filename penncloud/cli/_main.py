@@ -7,6 +7,7 @@ import io
 import re
 import sys
 from collections.abc import Sequence
+from contextlib import redirect_stderr, redirect_stdout
 from importlib import import_module
 from pathlib import Path
 from typing import Final
@@ -19,6 +20,7 @@ from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.process import loading_code
 from penncloud.platform.resources import version
+from penncloud.platform.terminal_text import escaping
 from penncloud.platform.typed_text import first_lookalike
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.table import Unavailable
@@ -109,9 +111,10 @@ def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     pasted = [each for each in arguments if _PASTED.search(each)]
     # With a curly quote in front, a path is relative, and a command could create it.
     is_misread = any(_QUOTED_PATH.match(each) for each in pasted)
-    code = USAGE if is_misread else _run_parser(top, arguments)
-    if pasted and code != DONE and not sys.stderr.closed:
-        _fail(f"the argument {pasted[0]} contains {first_lookalike(pasted[0])}", code)
+    with redirect_stdout(escaping(sys.stdout)), redirect_stderr(escaping(sys.stderr)):
+        code = USAGE if is_misread else _run_parser(top, arguments)
+        if pasted and code != DONE and not sys.stderr.closed:
+            _fail(f"the argument {pasted[0]} contains {first_lookalike(pasted[0])}", code)
     return code
 
 

@@ -10,6 +10,8 @@ import time
 from types import TracebackType
 from typing import Final, Self
 
+from penncloud.platform.terminal_text import exact
+
 _REDRAW_S: Final = 0.1
 
 
@@ -36,7 +38,12 @@ class Progress:
         percent = "" if part is None else f" ({min(max(part, 0), 1):.0%})"
         # A line that wraps could not be overwritten.
         width = max(0, shutil.get_terminal_size().columns - len(percent) - 1)
-        print(f"\r{printable(text)[:width]}{percent}\x1b[K", end="", flush=True)
+        print(
+            f"\r{printable(text)[:width]}{percent}\x1b[K",
+            end="",
+            file=exact(sys.stdout),
+            flush=True,
+        )
         self._drawn_at, self._is_shown = time.monotonic(), True
 
     def print(self, text: str) -> None:
@@ -46,7 +53,7 @@ class Progress:
 
     def clear(self) -> None:
         if self._is_shown:
-            print("\r\x1b[K", end="", flush=True)
+            print("\r\x1b[K", end="", file=exact(sys.stdout), flush=True)
         self._drawn_at, self._is_shown = -math.inf, False
 
 

@@ -16,6 +16,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
+from penncloud.platform.terminal_text import exact
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import if_exists
 from penncloud.services.files.notes import MAX_NOTE_BYTES, Notes, check_size
@@ -58,7 +59,7 @@ def _show(arguments: argparse.Namespace) -> int:
         if arguments.json:
             print(format_json(text=text, etag=note.entry.etag, charset=charset))
         else:
-            print(text, end="")
+            print(text, end="", file=sys.stdout if sys.stdout.isatty() else exact(sys.stdout))
         return DONE
 
     return with_cloud(arguments, show)

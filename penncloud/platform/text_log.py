@@ -10,9 +10,11 @@ from typing import TextIO
 
 from twisted.logger import FileLogObserver, ILogObserver, LogEvent, formatEventAsClassicLogText
 
+from penncloud.platform.terminal_text import escaping
+
 
 def text_log(out: TextIO) -> ILogObserver:
-    return FileLogObserver(out, _as_text)
+    return FileLogObserver(escaping(out), _as_text)
 
 
 def _as_text(event: LogEvent) -> str | None:

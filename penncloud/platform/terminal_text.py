@@ -1,0 +1,35 @@
+"""Keeps the control characters in users' text from giving commands to a terminal."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final, TextIO, cast
+
+# All but tabs and line ends.
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f](?<!\r(?=\n))")
+
+
+def escaping(stream: TextIO) -> TextIO:
+    r"""Return a stream that writes ESC as `\u001b`, and so on. Its `buffer` takes bytes unchanged.
+
+    These are the escapes of JSON, so JSON keeps its value.
+    """
+    # Python has None for a standard stream that was closed when it started.
+    return stream and cast(TextIO, _EscapingStream(stream))
+
+
+def exact(stream: TextIO) -> TextIO:
+    """Return the stream without `escaping`, for the contents of a file or our own control characters."""
+    return getattr(stream, "unescaped", stream)
+
+
+class _EscapingStream:
+    def __init__(self, stream: TextIO) -> None:
+        self.unescaped = exact(stream)
+
+    def write(self, text: str) -> int:
+        self.unescaped.write(_CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", text))
+        return len(text)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.unescaped, name)
