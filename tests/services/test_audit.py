@@ -1,8 +1,15 @@
+import json
+
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.base.audit import MAX_TEXT_CHARS, ROW
-from penncloud.store.table import StorageFailed
+from penncloud.services.base.audit import LOGINS_ROW, MAX_TEXT_CHARS, ROW, AuditLog
+from penncloud.services.base.audit_writer import MAX_WAITING_BYTES, RETRY_S, WAIT_S
+from penncloud.services.identity.login_log import LoginLog
+from penncloud.store.table import StorageFailed, Unavailable, scan_all
 from tests.harness.clouds import cloud_on
+from tests.harness.environment import environment
 from tests.harness.memory_table import MemoryTable
 
 
@@ -36,3 +43,82 @@ class AuditLogTests(TestCase):
         self.assertEqual(audit.pending, 1)
         table.has_failed = False
         self.assertEqual([entry.target for entry in (await audit.page()).entries], ["storage-1"])
+
+
+class BusyTable(MemoryTable):
+    """Its mutations follow `state`: "ready", "refusing", "hanging", or "silent" if their answer is lost."""
+
+    state = "ready"
+    attempts = 0
+
+    async def mutate(self, row, operations, *, deadline_s=None):
+        self.attempts += 1
+        if self.state == "hanging":
+            self.answer = Deferred()
+            await self.answer
+        if self.state != "refusing":
+            result = await super().mutate(row, operations)
+        if self.state in ("refusing", "silent"):
+            raise Unavailable("busy")
+        return result
+
+
+class BusyStoreTests(TestCase):
+    def setUp(self):
+        self.table, self.clock = BusyTable(), Clock()
+        self.audit = AuditLog(self.table, environment(self.clock))
+        self.logins = LoginLog(self.table, environment(self.clock))
+
+    async def stored(self, row):
+        return [json.loads(cell.value) async for cell in scan_all(self.table, row, b"e/")]
+
+    def recover(self):
+        self.table.state = "ready"
+        self.clock.advance(RETRY_S)
+        self.assertEqual(self.clock.getDelayedCalls(), [])
+
+    async def test_a_burst_of_logins_and_actions_is_written_later_in_few_requests(self):
+        self.table.state = "refusing"
+        for number in range(1000):
+            await self.logins.program_logged_in(f"user{number}", "192.0.2.1", "password")
+            await self.audit.record("admin", "create account", f"user{number}")
+        self.recover()
+        self.assertEqual(len(await self.stored(LOGINS_ROW)), 1000)
+        self.assertEqual([each["outcome"] for each in await self.stored(ROW)], ["done"] * 1000)
+        self.assertLess(self.table.attempts, 30)
+
+    async def test_only_the_first_action_waits_for_a_store_that_hangs(self):
+        self.table.state = "hanging"
+        first = Deferred.fromCoroutine(self.audit.record("admin", "stop", "one"))
+        self.clock.advance(WAIT_S)
+        self.successResultOf(first)
+        self.successResultOf(self.audit.record("admin", "stop", "two"))
+        self.table.state = "ready"
+        self.table.answer.callback(None)
+        self.assertEqual([each["outcome"] for each in await self.stored(ROW)], ["done", "done"])
+
+    async def test_a_repeated_login_is_counted_once(self):
+        self.table.state = "silent"
+        for name in ("ada", "ben"):
+            await self.logins.signed_up(name, "192.0.2.1")
+        self.recover()
+        self.assertEqual(len(await self.stored(LOGINS_ROW)), 2)
+        self.assertEqual((await self.table.get(LOGINS_ROW, b"count")).value, b"2")
+
+    async def test_waiting_entries_are_bounded_and_the_latest_stay(self):
+        self.table.state = "refusing"
+        for number in range(200):
+            await self.audit.record("admin", str(number), "x" * MAX_TEXT_CHARS)
+        self.assertLessEqual(self.audit.pending, MAX_WAITING_BYTES // MAX_TEXT_CHARS + 1)
+        self.recover()
+        self.assertEqual((await self.stored(ROW))[-1]["action"], "199")
+
+    async def test_stopping_makes_one_last_attempt(self):
+        self.table.state = "refusing"
+        await self.audit.record("admin", "stop", "http-1")
+        await self.logins.signed_up("ada", "192.0.2.1")
+        await self.logins.stop()
+        self.table.state = "ready"
+        await self.audit.stop()
+        self.assertEqual(len(await self.stored(ROW)), 1)
+        self.assertEqual(self.clock.getDelayedCalls(), [])

@@ -78,6 +78,7 @@ class LoginLogTests(TestCase):
         entries = await self.entries(limit=50)
         self.assertEqual(len(entries), 2 + 50 + 50)
         self.patch(login_log, "MAX_FAILURES", 100)
+        logins = login_log.LoginLog(self.cloud.table, self.cloud.environment)
         self.now += 86_400
         logins.failed("ada", "::1", "password")
         self.assertEqual(
@@ -91,6 +92,7 @@ class LoginLogTests(TestCase):
 
     async def test_oldest_logins_make_room_but_actions_stay(self):
         self.patch(login_log, "MAX_ENTRIES", 150)
+        logins = login_log.LoginLog(self.cloud.table, self.cloud.environment)
         expected = []
         for number in range(260):
             self.now += 1
@@ -98,7 +100,7 @@ class LoginLogTests(TestCase):
                 await self.cloud.audit.record("admin", "act", str(number))
                 expected.append(f"admin: act: {number}")
                 self.now += 1
-            await self.authenticator.logins.signed_up(f"u{number}", "::1")
+            await logins.signed_up(f"u{number}", "::1")
             expected += [f"u{number}: sign up: ::1"] if number >= 200 else []
         self.assertEqual(await self.entries("all"), expected)
         self.assertEqual(len(await self.entries("actions")), 7)

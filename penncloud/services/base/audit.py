@@ -4,39 +4,33 @@ Row `audit` has one cell per action. Its column is `e/`, the time in millisecond
 of the entry, so a reverse scan reads the newest entries first, and writing an entry again replaces it.
 
 An unavailable store must not prevent an action: it may be the start of the storage server that holds this
-row. Entries that cannot be written are kept in memory and written with the next entry. The process log has
-all of them.
+row. So `audit_writer` keeps entries in memory until the store takes them. The process log has all of them.
 
 Sign-ups and logins have the same form in further rows, see `identity.login_log`.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import AsyncGenerator, Iterator, Mapping
+from collections.abc import AsyncGenerator, Mapping
 from datetime import UTC, datetime
 from itertools import count
 from typing import Final, Literal, get_args
 
 import msgspec
-from attrs import define, field, frozen
+from attrs import frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.services.base.audit_writer import ENTRY_PREFIX, AuditWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.csv_tables import write_rows
-from penncloud.store.table import StorageFailed, Table, Unavailable, prefix_stop
+from penncloud.store.table import Table, prefix_stop
 
 ROW: Final = b"audit"
 LOGINS_ROW: Final = b"audit-logins"
 FAILURES_ROW: Final = b"audit-failures"
-ENTRY_PREFIX: Final = b"e/"
 # Longer actions and targets are cut, because an entry that fits into no cell would block all later ones.
 MAX_TEXT_CHARS: Final = 50_000
-# Entries kept in memory. A further one replaces the oldest.
-_MAX_PENDING: Final = 256
-# An action waits at most this long for its entry to be written.
-_DEADLINE_S: Final = 2.0
 _EXPORTED_AT_ONCE: Final = 200
 
 AuditKind = Literal["all", "actions", "logins"]
@@ -77,13 +71,14 @@ class AuditPage:
     older: str
 
 
-@define
 class AuditLog:
-    table: Table
-    environment: Environment
-    _pending: OrderedDict[bytes, AuditEntry] = field(factory=OrderedDict)
-    _numbers: Iterator[int] = field(factory=count)
     _log = Logger()
+
+    def __init__(self, table: Table, environment: Environment) -> None:
+        self.table = table
+        self.environment = environment
+        self._writer = AuditWriter(table, environment.reactor, ROW)
+        self._numbers = count()
 
     async def start(self, actor: str, action: str, target: str) -> AuditEntry:
         """Record that an action starts. Pass the returned entry to `finish`."""
@@ -96,7 +91,7 @@ class AuditLog:
 
     async def finish(self, entry: AuditEntry, outcome: str) -> None:
         """Record how an action ended."""
-        await self._write(msgspec.structs.replace(entry, outcome=outcome))
+        await self._write(msgspec.structs.replace(entry, outcome=outcome[:MAX_TEXT_CHARS]))
 
     async def record(self, actor: str, action: str, target: str) -> None:
         """Record an action that is already done."""
@@ -106,7 +101,7 @@ class AuditLog:
         self, older: str = "", limit: int = 50, kind: AuditKind = "actions"
     ) -> AuditPage:
         """Return the newest entries, or those before the cursor `older`. Raises Unavailable."""
-        await self._write_pending()
+        await self._writer.flush()
         stop = older.encode("ascii", "replace") if older else prefix_stop(ENTRY_PREFIX)
         pages = await gather(
             self.table.scan(row, ENTRY_PREFIX, stop, limit=limit, reverse=True)
@@ -132,7 +127,11 @@ class AuditLog:
     @property
     def pending(self) -> int:
         """Number of entries that are not in the store yet."""
-        return len(self._pending)
+        return self._writer.pending
+
+    async def stop(self) -> None:
+        """Make a last attempt to store them."""
+        await self._writer.stop()
 
     async def _write(self, entry: AuditEntry) -> None:
         self._log.info(
@@ -142,19 +141,4 @@ class AuditLog:
             target=entry.target,
             outcome=entry.outcome,
         )
-        self._pending[entry.column] = entry
-        while len(self._pending) > _MAX_PENDING:
-            self._pending.popitem(last=False)
-        try:
-            await self._write_pending()
-        except (Unavailable, StorageFailed) as error:
-            self._log.warn(
-                "{count} audit entries are not stored yet: {error}", count=self.pending, error=error
-            )
-
-    async def _write_pending(self) -> None:
-        for column, entry in list(self._pending.items()):
-            value = msgspec.json.encode(entry)
-            await self.table.put(ROW, column, value, deadline_s=_DEADLINE_S)
-            if self._pending.get(column) is entry:
-                del self._pending[column]
+        await self._writer.write(entry.column, msgspec.json.encode(entry))

@@ -18,19 +18,13 @@ from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.audit import ENTRY_PREFIX, FAILURES_ROW, LOGINS_ROW, AuditEntry
+from penncloud.services.base.audit import FAILURES_ROW, LOGINS_ROW, AuditEntry
+from penncloud.services.base.audit_writer import AuditWriter
+from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
-    AddToCell,
-    Conflict,
-    DeleteCell,
-    IfVersion,
-    PutCell,
-    SubOperation,
     Table,
     Unavailable,
-    prefix_stop,
 )
 
 MAX_ENTRIES: Final = 100_000
@@ -40,22 +34,22 @@ MAX_LOGINS_PER_DAY: Final = 50
 _DAY_S: Final = 86_400.0
 _BROWSER_PAUSE_S: Final = 600.0
 _MAX_REMEMBERED_USERS: Final = 10_000
-_DELETED_AT_ONCE: Final = 100
-# A login waits at most this long for its entry.
-_DEADLINE_S: Final = 1.0
-_COUNT: Final = b"count"
 # Instead of a name without an account, which may be a password that was typed into the wrong field.
 _UNKNOWN: Final = "(unknown)"
 
 
 class LoginLog:
-    """`address` is the client's network address. An entry that cannot be stored is only logged."""
+    """`address` is the client's network address."""
 
     _log = Logger()
 
     def __init__(self, table: Table, environment: Environment) -> None:
         self._table = table
         self._environment = environment
+        self._writers = {
+            row: AuditWriter(table, environment.reactor, row, max_entries)
+            for row, max_entries in ((LOGINS_ROW, MAX_ENTRIES), (FAILURES_ROW, MAX_FAILURES))
+        }
         # For each row and user, the times and sources of the entries of the last day.
         self._recent: OrderedDict[tuple[bytes, str], list[tuple[float, str]]] = OrderedDict()
 
@@ -75,10 +69,15 @@ class LoginLog:
             lambda failure: self._log.failure("cannot record a failed login", failure)
         )
 
+    async def stop(self) -> None:
+        """Make a last attempt to store the entries that wait for the store."""
+        await gather(each.stop() for each in self._writers.values())
+
     async def _failed(self, name: str, address: str, secret: str) -> None:
+        user = _UNKNOWN
         with suppress(Unavailable):
             user = name if await find_account(self._table, name) else _UNKNOWN
-            await self._record(FAILURES_ROW, user, address, f"a {secret}", _BROWSER_PAUSE_S)
+        await self._record(FAILURES_ROW, user, address, f"a {secret}", _BROWSER_PAUSE_S)
 
     async def _record(
         self, row: bytes, name: str, address: str, means: str, pause_s: float
@@ -97,30 +96,7 @@ class LoginLog:
         await self._write(row, name, f"log in with {means}", address)
 
     async def _write(self, row: bytes, name: str, action: str, address: str) -> None:
-        outcome, limit = ("failed", MAX_FAILURES) if row == FAILURES_ROW else ("done", MAX_ENTRIES)
+        outcome = "failed" if row == FAILURES_ROW else "done"
         entry_id = self._environment.entropy(4).hex()
         entry = AuditEntry(self._environment.now(), name, action, address, outcome, entry_id)
-        operations: list[SubOperation] = [
-            PutCell(entry.column, msgspec.json.encode(entry)),
-            AddToCell(_COUNT, 1),
-        ]
-        try:
-            result = await self._table.mutate(row, operations, deadline_s=_DEADLINE_S)
-            if result.sums[0] > limit:
-                await self._delete_oldest(row)
-        except PennCloudError as error:
-            self._log.warn(
-                "cannot store {entry} in the audit log: {error}", entry=entry, error=error
-            )
-
-    async def _delete_oldest(self, row: bytes) -> None:
-        stop, table = prefix_stop(ENTRY_PREFIX), self._table
-        page = await table.scan(
-            row, ENTRY_PREFIX, stop, limit=_DELETED_AT_ONCE, deadline_s=_DEADLINE_S
-        )
-        # If another process deletes the same entries, only one of them may count that.
-        conditions = [IfVersion(cell.col, cell.version) for cell in page.cells]
-        deletions = [DeleteCell(cell.col) for cell in page.cells]
-        count = AddToCell(_COUNT, -len(deletions))
-        with suppress(Conflict):
-            await table.mutate(row, [*conditions, *deletions, count], deadline_s=_DEADLINE_S)
+        await self._writers[row].write(entry.column, msgspec.json.encode(entry))
