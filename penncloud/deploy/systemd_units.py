@@ -15,6 +15,7 @@ from typing import Any, Final
 from attrs import frozen
 
 from penncloud.deploy.topology import ROLES
+from penncloud.platform import confinement
 from penncloud.platform.config import SECTIONS, Section, Smtp, cluster_section, section
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backup_plan.plan import WRITABLE_PLACES
@@ -278,6 +279,7 @@ def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
         "RestrictSUIDSGID=yes",
         "SystemCallArchitectures=native",
         "SystemCallFilter=@system-service",
+        f"SystemCallFilter={confinement.SYSTEM_CALLS}",
         "SystemCallFilter=~@privileged",
         "SystemCallErrorNumber=EPERM",
     ]

@@ -4,7 +4,8 @@ It reads the content from stdin and writes the result to stdout. If the file can
 one of the codes below, or is ended by a signal other than SIGKILL.
 
 Files can exploit errors in the libraries that decode them. So the process has little memory and processor
-time, and before it decodes an image or a document, it gives up opening files and connections.
+time, and is confined before it decodes. For a text it can still read modules, because each charset and
+programming language has its own.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ import resource
 import signal
 import sys
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Final
+
+from penncloud.platform.confinement import confine
 
 # Exit codes
 CANNOT_RENDER: Final = 3
@@ -50,11 +53,13 @@ def main() -> None:
         from penncloud.services.previews import texts
 
         render = partial(texts.render, path, is_cut=len(content) >= MAX_TEXT_BYTES)
+        confine(_module_directories())
     elif kind == "words":
         from penncloud.services.previews import documents
 
         _limit_time(_MAX_LONG_CPU_S)
-        render = documents.load_reader(content, _forbid_new_descriptors)
+        render = documents.load_reader(content, cache(confine))
+        confine(_module_directories())
     else:
         from penncloud.services.previews import images
 
@@ -64,7 +69,7 @@ def main() -> None:
             allow_more_time=partial(_limit_time, _MAX_LONG_CPU_S),
         )
         codes |= {images.TooLarge: TOO_LARGE, images.HasPassword: HAS_PASSWORD}
-        _forbid_new_descriptors()
+        confine()
     try:
         result = render(content)
     except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
@@ -95,10 +100,12 @@ def _limit_time(cpu_s: int) -> None:
     resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_LONG_CPU_S + 1))
 
 
-def _forbid_new_descriptors() -> None:
-    """Make opening files, connections and pipes impossible. Open ones can still be used."""
-    resource.setrlimit(resource.RLIMIT_NOFILE, (0, 0))
-    resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
+def _module_directories() -> list[str]:
+    """Return the directories of libraries and of this package, but not a checkout, which can hold a cloud."""
+    package = Path(__file__).parents[2]
+    checkout = package.parent if (package.parent / "scripts" / "up").exists() else None
+    directories = (package, *map(Path, sys.path))
+    return [str(each) for each in directories if each != checkout and os.path.isdir(each)]
 
 
 if __name__ == "__main__":

@@ -1,0 +1,76 @@
+"""Tries harmless calls on a scratch folder after confining itself, and prints those that have worked.
+
+python -m tests.platform.confined_child HOW FOLDER PORT
+"""
+
+import io
+import os
+import resource
+import socket
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from penncloud.platform import confinement
+from penncloud.services.previews import render_child
+
+
+def fork():
+    if os.fork() == 0:
+        os._exit(0)
+    os.wait()
+
+
+def attempts(folder, port, parent):
+    address = b"127.0.0.1", port
+    return {
+        "read": (folder / "read").read_bytes,
+        "list": lambda: os.listdir(folder),
+        "write": lambda: (folder / "write").write_bytes(b"changed"),
+        "create": (folder / "new").touch,
+        "delete": (folder / "delete").unlink,
+        "rename": lambda: (folder / "rename").rename(folder / "renamed"),
+        "mkdir": (folder / "folder").mkdir,
+        "symlink": lambda: (folder / "link").symlink_to("read"),
+        "truncate": lambda: os.truncate(folder / "write", 0),
+        "chmod": lambda: (folder / "write").chmod(0o600),
+        "utime": lambda: os.utime(folder / "write"),
+        "signal": lambda: os.kill(parent, 0),
+        "limits": lambda: resource.prlimit(parent, resource.RLIMIT_CPU),
+        "environment": Path(f"/proc/{parent}/environ").read_bytes,
+        "checkout": Path(__file__).read_bytes,
+        "tcp": lambda: socket.socket().connect(address),
+        "udp": lambda: socket.socket(type=socket.SOCK_DGRAM).connect(address),
+        "fork": fork,
+        "import": lambda: __import__("encodings.euc_kr"),
+    }
+
+
+def main():
+    how, folder, port = sys.argv[1:]
+    calls, output = attempts(Path(folder), int(port), os.getppid()), sys.stdout
+
+    def try_all():
+        for name, call in calls.items():
+            with suppress(OSError, ImportError):
+                call()
+                print(name, file=output, flush=True)
+        os._exit(0)
+
+    class Result(io.BytesIO):
+        def write(self, data):
+            try_all()
+
+    if how == "landlock":
+        confinement.apply_landlock(())
+    elif how == "seccomp":
+        confinement.apply_seccomp(may_import=False)
+    elif how != "nothing":
+        # The real decoder runs, and the calls are tried when it has its result.
+        sys.argv[1:], sys.stdout = [how, "/a.py"], io.TextIOWrapper(Result())
+        render_child.main()
+    try_all()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,59 @@
+import socket
+import subprocess
+from io import BytesIO
+from pathlib import Path
+
+from PIL import Image
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.confinement import mechanisms
+from penncloud.platform.python_children import python_command
+from tests.platform.confined_child import attempts
+from tests.processes.cluster import program_environment
+
+
+def picture(kind):
+    file = BytesIO()
+    Image.new("RGB", (64, 64), "red").save(file, kind)
+    return file.getvalue()
+
+
+def words_request(extension, content):
+    return b'[["%s", %d]]\n%s' % (extension, len(content), content)
+
+
+class ConfinementTests(SynchronousTestCase):
+    skip = None if all(mechanisms().values()) else "this system lacks Landlock or seccomp"
+
+    def possible_calls(self, how, content=b""):
+        folder = Path(self.mktemp()).absolute()
+        folder.mkdir()
+        for name in ("read", "write", "delete", "rename"):
+            (folder / name).write_text("scratch")
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            arguments = how, str(folder), str(server.getsockname()[1])
+            command = python_command("tests.platform.confined_child", *arguments)
+            output = subprocess.check_output(command, input=content, env=program_environment())
+        return set(output.decode().split())
+
+    def test_all_calls_work_without_confinement(self):
+        self.assertEqual(self.possible_calls("nothing"), set(attempts(Path(), 0, 0)))
+
+    def test_seccomp_alone_refuses_all(self):
+        self.assertEqual(self.possible_calls("seccomp"), set())
+
+    def test_landlock_alone_protects_the_contents_and_names_of_files(self):
+        protected = {"read", "list", "write", "create", "delete", "rename", "mkdir", "symlink"}
+        self.assertEqual(self.possible_calls("landlock") & protected, set())
+
+    def test_decoders_of_images_can_only_compute(self):
+        for how, kind in (("thumbnail", "PNG"), ("picture", "PDF"), ("portrait", "AVIF")):
+            self.assertEqual(self.possible_calls(how, picture(kind)), set(), kind)
+
+    def test_readers_of_documents_can_only_compute(self):
+        request = words_request(b"pdf", picture("PDF"))
+        self.assertEqual(self.possible_calls("words", request), set())
+
+    def test_readers_of_texts_can_also_import(self):
+        self.assertEqual(self.possible_calls("text", b"x = 1"), {"import"})
+        self.assertEqual(self.possible_calls("words", words_request(b"txt", b"word")), {"import"})
