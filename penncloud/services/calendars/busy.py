@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from penncloud.services.calendars.components import Component
 from penncloud.services.calendars.fields import answers_of
-from penncloud.services.calendars.view import CalendarView
+from penncloud.services.calendars.view import UNNAMED, CalendarView
 
 
 class Busy(NamedTuple):
@@ -39,7 +39,10 @@ async def busy_times(
     found = []
     for view in views:
         for each in await view.occurrences(start_s, end_s, zone):
-            kind = busy_kind(each.occurrence.component, addresses)
+            event = each.occurrence.component
+            if UNNAMED in each.item.notes and "NEEDS-ACTION" in answers_of(event, addresses):
+                continue  # It would tell the organizer who is in the group.
+            kind = busy_kind(event, addresses)
             if kind and each.end_s > each.start_s and each.item.uid != without_uid:
                 found.append(Busy(max(each.start_s, start_s), min(each.end_s, end_s), kind))
     merged: list[Busy] = []

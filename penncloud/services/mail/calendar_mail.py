@@ -15,6 +15,7 @@ from penncloud.services.base.addresses import (
     parse_address,
     parse_address_list,
 )
+from penncloud.services.identity.groups import Group
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail import contents
 from penncloud.services.mail.additions import NewEntry
@@ -66,21 +67,23 @@ class CalendarMail:
         except BadAddress:
             return False
 
-    async def recipients(self, address: str, author: str) -> tuple[Sequence[str], bool]:
-        """Return the users that an author reaches at an address, and whether others need mail."""
+    async def recipients(
+        self, address: str, author: str
+    ) -> tuple[Sequence[str], bool, Sequence[Group]]:
+        """Return the users that an author reaches at an address, whether others need mail, and its groups."""
         try:
             parsed = parse_address(address)
         except BadAddress:
-            return (), False
+            return (), False, ()
         if not self._delivery.is_local(parsed):
-            return (), True
+            return (), True, ()
         found = await self._delivery.resolve(parsed)
         if not found.admits(Author(author)):
-            return (), False
+            return (), False, ()
         users = [each.user for each in found.enabled if each.group is None]
         members = [name for each in found.enabled if each.group for name in each.group.members]
         users += [name for name in members if await self._delivery.is_enabled(name)]
-        return list(dict.fromkeys(users)), bool(found.outside)
+        return list(dict.fromkeys(users)), bool(found.outside), found.groups
 
     async def can_send_from(self, user: str, address: str) -> bool:
         return self.is_local(address) and await self._delivery.can_send_from(

@@ -53,7 +53,7 @@ class Author:
 class Destination:
     """The mailboxes and outside addresses behind a local address.
 
-    `closed_groups` are the groups behind it that accept mail only from members. `full_forwarder` is the
+    `closed_groups` are the `groups` behind it that accept mail only from members. `full_forwarder` is the
     address of its mailbox if that is full, and takes only the messages that it forwards.
     """
 
@@ -61,6 +61,7 @@ class Destination:
     outside: Sequence[str] = ()
     closed_groups: Sequence[Group] = ()
     full_forwarder: str = ""
+    groups: Sequence[Group] = ()
 
     @property
     def enabled(self) -> list[LocalRecipient]:

@@ -176,12 +176,12 @@ def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[floa
 async def _with_members(
     context: WebContext, user: str, invited: Mapping[str, NamedAddress]
 ) -> dict[str, str]:
-    """Return the labels of attendees by their addresses. The members of a group replace it."""
+    """Return the labels of attendees by their addresses. The members of the user's groups replace them."""
     addresses, labels = context.cloud.scheduling.addresses, dict[str, str]()
     routes = await addresses.routes(list(invited)[:MAX_FREE_TIMES], user)
     for key, each in invited.items():
         route = routes.get(key)
-        members = route.users if route and not route.user else ()
+        members = route.members if route else ()
         labels |= {addresses.main(name): name for name in members}
         if not members or (route and route.is_mailed):
             labels[key] = each.name or user_name(each.address, context.cluster.domains)

@@ -13,6 +13,7 @@ from penncloud.services.calendars.fields import MAX_ATTENDEES
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling.participants import attendees
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
+from penncloud.services.identity.groups import Group
 
 AT_ONCE: Final = 16
 
@@ -22,8 +23,10 @@ class Post(Protocol):
 
     def is_local(self, address: str) -> bool: ...
 
-    async def recipients(self, address: str, author: str) -> tuple[Sequence[str], bool]:
-        """Return the users that an author reaches at an address, and whether others need mail."""
+    async def recipients(
+        self, address: str, author: str
+    ) -> tuple[Sequence[str], bool, Sequence[Group]]:
+        """Return the users that an author reaches at an address, whether others need mail, and its groups."""
 
     async def can_send_from(self, user: str, address: str) -> bool: ...
 
@@ -43,11 +46,15 @@ class Post(Protocol):
 
 @frozen
 class Route:
-    """The recipients of the messages for an address. A route is false if the address does not exist."""
+    """The recipients of the messages for an address. A route is false if the address does not exist.
+
+    is_hidden: its `users` must not be shown, because only the members of a group may know who is in it.
+    """
 
     users: Sequence[str] = ()
     is_mailed: bool = False
     room: Room | None = None
+    is_hidden: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.users or self.is_mailed or self.room)
@@ -55,7 +62,13 @@ class Route:
     @property
     def user(self) -> str:
         """The user whose personal address it is, or ""."""
-        return self.users[0] if len(self.users) == 1 and not self.is_mailed else ""
+        is_personal = len(self.users) == 1 and not (self.is_mailed or self.is_hidden)
+        return self.users[0] if is_personal else ""
+
+    @property
+    def members(self) -> Sequence[str]:
+        """The users who replace the address in a list of attendees."""
+        return () if self.user or self.is_hidden else self.users
 
 
 @frozen
@@ -67,14 +80,21 @@ class Addresses:
     def main(self, user: str) -> str:
         return comparable(f"{user}@{self.domain}")
 
-    async def route(self, address: str, author: str) -> Route:
+    async def route(self, address: str, author: str, host: str = "") -> Route:
+        """`host` is the user for whom the author writes, and who sees the attendees, too."""
         if self.post.is_local(address) and (room := await self.rooms.at(address)):
             return Route(room=room)
-        return Route(*await self.post.recipients(address, author))
+        users, is_mailed, groups = await self.post.recipients(address, author)
+        is_hidden = any(
+            x not in group.members for group in groups for x in (author, host or author)
+        )
+        return Route(users, is_mailed, is_hidden=is_hidden)
 
-    async def routes(self, addresses: Iterable[str], author: str) -> dict[str, Route]:
+    async def routes(
+        self, addresses: Iterable[str], author: str, host: str = ""
+    ) -> dict[str, Route]:
         wanted = list(addresses)
-        found = await gather_limited(AT_ONCE, (self.route(each, author) for each in wanted))
+        found = await gather_limited(AT_ONCE, (self.route(each, author, host) for each in wanted))
         return dict(zip(wanted, found, strict=True))
 
     async def own(self, user: str, *contents: CalendarObject | None) -> list[str]:
@@ -84,6 +104,16 @@ class Addresses:
         local = [] if main in listed else sorted(filter(self.post.is_local, listed))
         routes = await self.routes(local[:MAX_ATTENDEES], user)
         return [main, *(address for address, route in routes.items() if route.user == user)]
+
+    async def is_invited_as_member(
+        self, address: str, content: CalendarObject, organizer: str
+    ) -> bool:
+        """Return whether a group among the attendees has the user with this main address."""
+        listed = {each for event in content.components for each in attendees(event)} - {address}
+        routes = await self.routes(
+            sorted(filter(self.post.is_local, listed))[:MAX_ATTENDEES], organizer
+        )
+        return any(address in map(self.main, each.users) for each in routes.values())
 
     async def speaks_for(self, owner: str, address: str) -> bool:
         """Return whether a user or group may organize events under an address."""

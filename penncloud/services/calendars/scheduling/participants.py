@@ -96,8 +96,11 @@ def state_of(line: Property) -> dict[str, str]:
 
 
 def without_bookkeeping(line: Property) -> Property:
-    """Return a line without the parameters that must not be in a message (RFC 6638, 7)."""
+    """Return a line without the parameters that must not be in a message (RFC 6638, 7).
+
+    MEMBER would tell guests who is in a group.
+    """
     if line.name not in ("ATTENDEE", "ORGANIZER"):
         return line
     names = ("SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", REPLY_STAMP, COMMENT)
-    return line.with_parameters(**dict.fromkeys(names, ""))
+    return line.with_parameters(**dict.fromkeys((*names, "MEMBER"), ""))

@@ -29,9 +29,17 @@ from penncloud.services.calendars.scheduling.incoming import (
     replying_attendee,
 )
 from penncloud.services.calendars.scheduling.outgoing import invited
+from penncloud.services.calendars.scheduling.participants import find_attendee
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.times import DAY_S
-from penncloud.services.calendars.view import UNTOUCHED, CalendarView, Item, NoSuchObject, name_for
+from penncloud.services.calendars.view import (
+    UNNAMED,
+    UNTOUCHED,
+    CalendarView,
+    Item,
+    NoSuchObject,
+    name_for,
+)
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import (
     DEFAULT,
@@ -149,6 +157,13 @@ class Reception:
             if stored is None or trust == "unproven":
                 return Effect(copy)
             address, adds = replying_attendee(message, sender), trust == "confirmed"
+            if trust == "local" and not all(find_attendee(x, [address]) for x in stored.components):
+                # The members of a hidden group make themselves known only by saying that they may come.
+                adds = not has_declined(
+                    message, [address]
+                ) and await self._addresses.is_invited_as_member(address, stored, user)
+                if not (adds or any(find_attendee(x, [address]) for x in stored.components)):
+                    return Effect(None)
             return Effect(copy, apply_reply(stored, message, address, adds_attendee=adds))
         notes = copy.item.notes if copy else {}
         if trust == "local" and notes.get(ORGANIZER) == organizer:
@@ -210,6 +225,11 @@ class Reception:
         else:
             notes.pop(UNPROVEN, None)
             notes |= {INVITED: "cloud" if trust == "local" else "mail", TAG: etag_of(result.data)}
+        if method_of(message) == "REQUEST":
+            notes.pop(UNNAMED, None)
+            main = [self._addresses.main(user)]
+            if find_attendee(result.main, main) and not find_attendee(message.main, main):
+                notes[UNNAMED] = ""
         if copy is None and trust in ("proven", "unproven"):
             if not await self._takes_mail(default):
                 return Effect(None)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from math import inf
 from typing import Final
@@ -259,8 +259,8 @@ class Scheduling:
         content, actor = draft or old, change.view.user
         assert content is not None
         organizer, before = organizer_of(content), outgoing.invited(old)
-        routes = await self._routes(actor, before, draft)
         host = (await self.addresses.route(organizer, actor)).user
+        routes = await self._routes(actor, host, before, draft)
         own = {organizer, *(key for key, route in routes.items() if host and route.user == host)}
         is_over = all(self._is_over(each) for each in (old, draft) if each)
         if is_over and old is None:
@@ -271,10 +271,10 @@ class Scheduling:
         groups: dict[object, list[Letter]] = {}
         statuses: dict[str, set[str]] = {SENT: set(), DELIVERED: set(), UNKNOWN: set()}
         pace, size = Pace(self._common.environment), 0
-        for address, route in routes.items():
+        for address, route in _deliveries(routes, host, before, after):
             if address in own or (route.is_mailed and is_over):
                 continue
-            if not route:
+            if not routes[address]:
                 statuses[UNKNOWN].add(address)
                 continue
             is_again = address in repeated and address in after
@@ -300,20 +300,38 @@ class Scheduling:
         return [letter for letters in groups.values() for letter in letters]
 
     async def _routes(
-        self, actor: str, before: Mapping[str, object], draft: CalendarObject | None
+        self, actor: str, host: str, before: Mapping[str, object], draft: CalendarObject | None
     ) -> dict[str, Route]:
-        """Return the routes of all former and present attendees. Groups in the draft become their members."""
+        """Return the routes of all former and present attendees.
+
+        A group in the draft becomes its members, if the actor and the host are among them.
+        """
         routes: dict[str, Route] = {}
         for _ in ("as written", "with the members"):
             listed = outgoing.invited(draft)
             if len(listed) > MAX_ATTENDEES:
                 raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
             wanted = [*list(before)[:MAX_ATTENDEES], *listed]
-            routes |= await self.addresses.routes({x: 0 for x in wanted if x not in routes}, actor)
+            routes |= await self.addresses.routes(
+                {x: 0 for x in wanted if x not in routes}, actor, host
+            )
             for event in draft.components if draft else ():
                 await self._describe(event, routes, before)
-        # An address with several users behind it stays only for those who need mail.
-        return {k: x for k, x in routes.items() if x.user or x.is_mailed or not x.users}
+        if (
+            len(
+                {x for each in listed for x in routes[each].users if routes[each].is_hidden}
+                - {host}
+            )
+            > MAX_ATTENDEES
+        ):
+            raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
+        # An address that its members have replaced stays only for those who need mail. If it was stored,
+        # it was hidden then, and they have their copies through it.
+        return {
+            key: evolve(x, is_hidden=True) if x.members and not x.is_mailed else x
+            for key, x in routes.items()
+            if x.is_mailed or not x.members or key in before
+        }
 
     async def _describe(
         self, event: Component, routes: Mapping[str, Route], before: Mapping[str, object]
@@ -325,7 +343,7 @@ class Scheduling:
             if route.room:
                 kind = "ROOM" if route.room.kind == "room" else "RESOURCE"
                 set_attendees(event, [address], cn=route.room.title, cutype=kind)
-            elif route.users and not route.user and not (route.is_mailed and address in before):
+            elif route.members and not (route.is_mailed and address in before):
                 present = attendees(event)
                 known = {routes[each].user for each in present if each in routes}
                 people = await self._common.people.get_many(route.users[: MAX_ATTENDEES + 1])
@@ -389,6 +407,31 @@ def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[
         for address, line in attendees(event).items()
         if line.parameter(name).upper() in values
     }
+
+
+def _deliveries(
+    routes: Mapping[str, Route],
+    host: str,
+    before: Mapping[str, frozenset[str]],
+    after: Mapping[str, frozenset[str]],
+) -> Iterator[tuple[str, Route]]:
+    """Yield addresses with a route that is either mailed or local.
+
+    The members of a hidden group can also be listed by name, or in another group. They get only the messages
+    for the address with the most occurrences, so that the removal of the other one cancels nothing.
+    """
+    local = {key: x for key, x in routes.items() if x.is_hidden or not x.is_mailed}
+    hidden = {user for each in local.values() if each.is_hidden for user in each.users}
+    ranked = sorted(
+        local, key=lambda x: (len(after.get(x, ())), len(before.get(x, ())), not local[x].is_hidden)
+    )
+    best = {user: address for address in ranked for user in local[address].users if user != host}
+    for address, route in routes.items():
+        if address in local:
+            users = [x for x in route.users if x not in hidden or best.get(x) == address]
+            yield address, Route(users, room=route.room)
+        if route.is_mailed:
+            yield address, route
 
 
 def _letter(message: outgoing.Message) -> Letter:
