@@ -33,11 +33,13 @@ from penncloud.services.chat.model import (
     ChannelNameTaken,
     NoSuchChannel,
     NotAllowed,
+    channel_row,
     decode_channel,
     is_channel_id,
     notification_prefix,
 )
 from penncloud.services.chat.notifications import ADDED, MENTION
+from penncloud.services.chat.succession import by_seniority, find_successor
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import (
     NoSuchAccount,
@@ -62,6 +64,8 @@ from penncloud.store.table import (
 MAX_NAME_CHARACTERS: Final = 80
 MAX_TOPIC_CHARACTERS: Final = 500
 MAX_DIRECT_PEOPLE: Final = 20
+# Each request reads the managers, so not all members of a large channel become one.
+_MAX_NAMED_MANAGERS: Final = 50
 NAME: Final = b"name/"
 GROUP: Final = b"group/"
 _DIRECT: Final = b"direct/"
@@ -281,6 +285,8 @@ class Channels:
         """Make the user a member of a public channel. Raises BadChannel, NotAllowed."""
         if not access.is_member:
             check_not_archived(access.channel)
+            if not access.channel.managers:
+                access = evolve(access, channel=await self._name_managers(access.channel.id))
             await self._add(access.channel, access.user)
         return evolve(access, is_member=True)
 
@@ -316,17 +322,57 @@ class Channels:
 
     async def drop_member(self, channel: Channel, user: str) -> None:
         """End a membership without any check."""
-        if user in channel.managers:
-            managers = tuple(each for each in channel.managers if each != user)
-            await self._change(channel, {"managers": managers})
-        column = MEMBER + user.encode()
-        changes = DeleteCell(column), AddToCell(MEMBERS, -1), AddToCell(REMOVALS, 1)
-        try:
-            await self._table.mutate(channel.row, [IfValue(column, b""), *changes])
-        except Conflict:  # An earlier attempt may have ended after this mutation.
-            await self._lists.remove_if_listed(user, channel.id)
-        else:
+        if await self._retire(channel.id, user, leaves=True):
             await self._lists.remove(user, channel.id)
+        else:  # An earlier attempt may have ended after its mutation.
+            await self._lists.remove_if_listed(user, channel.id)
+
+    async def name_successors(self, user: str) -> None:
+        """Give another manager to the channels that only a disabled user manages, who stays one."""
+        async for channel_id in self._lists.all_ever(user):
+            await self._retire(channel_id, user, leaves=False)
+
+    @retry_on_conflict
+    async def _retire(self, channel_id: str, user: str, *, leaves: bool) -> bool:
+        """Name a successor if necessary, in one mutation with the leaving. Return False for no member."""
+        column = MEMBER + user.encode()
+        info, member = await self._table.get_many(channel_row(channel_id), [INFO, column])
+        channel = decode_channel(channel_id, info)
+        if info is None or channel is None:
+            return False
+        managers = {each for each in channel.managers if each != user or not leaves}
+        operations: list[SubOperation] = []
+        if successor := await find_successor(self._table, channel, user):
+            managers.add(successor)
+            operations.append(IfValue(MEMBER + successor.encode(), b""))
+        if leaves and member is not None:
+            operations += [IfValue(column, b""), DeleteCell(column)]
+            operations += [AddToCell(MEMBERS, -1), AddToCell(REMOVALS, 1)]
+        if managers != set(channel.managers):
+            changed = msgspec.structs.replace(channel, managers=tuple(sorted(managers)))
+            operations.append(PutCell(INFO, msgspec.json.encode(changed)))
+        if operations:
+            await self._table.mutate(channel.row, [IfVersion(INFO, info.version), *operations])
+        if successor and not channel.is_archived:
+            await self._notify(channel, successor, f"You have become a manager of #{channel.name}")
+        return member is not None
+
+    @retry_on_conflict
+    async def _name_managers(self, channel_id: str) -> Channel:
+        """Make the members of a channel without managers its managers, so that a newcomer is none."""
+        info = await self._table.get(channel_row(channel_id), INFO)
+        channel = decode_channel(channel_id, info)
+        if info is None or channel is None:
+            raise NoSuchChannel
+        if channel.managers or not (members := await by_seniority(self._table, channel)):
+            return channel
+        channel = msgspec.structs.replace(
+            channel, managers=tuple(sorted(members[:_MAX_NAMED_MANAGERS]))
+        )
+        present = [IfValue(MEMBER + each.encode(), b"") for each in channel.managers]
+        change = PutCell(INFO, msgspec.json.encode(channel))
+        await self._table.mutate(channel.row, [IfVersion(INFO, info.version), *present, change])
+        return channel
 
     async def members(self, channel: Channel) -> AsyncIterator[str]:
         """Yield the members of a channel in alphabetical order."""
@@ -357,13 +403,14 @@ class Channels:
         return False
 
     async def _notify_added(self, channel: Channel, user: str, *, actor: str) -> None:
-        if actor == user:
-            return
+        if actor != user:
+            who = (await self._people.get(actor)).label if actor else "An administrator"
+            await self._notify(channel, user, f"{who} added you to #{channel.name}", actor)
+
+    async def _notify(self, channel: Channel, user: str, title: str, actor: str = "") -> None:
         await self._lists.set_new(Access(channel, user, is_member=True))
         # A key that was cleared cannot come again, but a user can be added again.
         key = notification_prefix(channel.id) + ADDED + self._environment.entropy(6).hex()
-        who = (await self._people.get(actor)).label if actor else "An administrator"
-        title = f"{who} added you to #{channel.name}"
         url = f"/chat/c/{channel.id}"
         await self._notifications.add(
             user, Notification(key, MENTION.name, title, channel.topic, url, actor)
