@@ -38,7 +38,7 @@ from penncloud.services.identity.collections import (
     Collections,
     NoSuchCollection,
 )
-from penncloud.services.identity.grants import Right
+from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
 from penncloud.store.table import Cell
 
@@ -216,11 +216,17 @@ class Calendars:
         right, group = await both(
             grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
         )
+        # Version 0.4 lets managers share with themselves, and does not store who has made a share.
+        has_managed = group is not None and user in (*group.managers, *group.former_managers)
+        if has_managed and right > member_right(group, user):
+            right = await grants.right(FEATURE, owner, collection.id, user, needs_maker=True)
         if right >= Right.EDIT:
             access = Access.MANAGE if group and user in group.managers else Access.WRITE
         elif right == Right.READ:
             access = Access.READ
-        elif await grants.right(FEATURE, owner, busy_item(collection), user):
+        elif await grants.right(
+            FEATURE, owner, busy_item(collection), user, needs_maker=has_managed
+        ):
             access = Access.FREE_BUSY
         else:
             return None

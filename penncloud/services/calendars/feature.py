@@ -72,6 +72,10 @@ class CalendarsFeature(Feature):
             self._common, self.calendars, user, query, limit=limit, after=after
         )
 
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        if not is_member:
+            await self.sharing.end_own_shares(group, user)
+
     def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         return exported_files(self.calendars, owner)
 

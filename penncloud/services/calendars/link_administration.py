@@ -10,6 +10,7 @@ from attrs import frozen
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.times import utc_time
 from penncloud.services.calendars.calendars import LINK_INDEX, Calendars, link_column
+from penncloud.services.calendars.links import maker_of
 from penncloud.services.calendars.sharing import LINK_PATH, CalendarSharing
 from penncloud.services.calendars.view import LINK, SEPARATOR, CalendarView
 from penncloud.services.identity.public_links import LinkInfo
@@ -58,12 +59,14 @@ class CalendarLinks:
         owner, _, link_id = cell.col.decode().partition(" ")
         if (view := await self._linked(link_id)) is None:
             return None
+        maker = maker_of(view.collection)
         return LinkInfo(
             id=link_id,
             kind="calendar",
             address=LINK_PATH + link_id.replace(SEPARATOR, "/"),
             owner=owner,
             path=view.title,
-            state="active" if await self._sharing.is_active(owner) else "suspended",
+            state="suspended" if await self._sharing.is_suspended(view) else "active",
+            creator=maker.name if maker and maker.name != owner else None,
             created=utc_time(int(cell.value)),
         )

@@ -26,6 +26,7 @@ from penncloud.services.calendars.calendars import (
     link_column,
     require_managing,
 )
+from penncloud.services.calendars.links import LINK_MAKER, Maker, is_active, is_orphaned, maker_of
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import LINK, SEPARATOR, Access, CalendarView, NotAllowed
@@ -91,7 +92,9 @@ class CalendarSharing:
         items = [view.collection.id, busy_item(view.collection)]
         given, ended = reversed(items) if right == "busy" else items
         for name in names:
-            await common.grants.give(FEATURE, view.owner, given, name, can_edit=right == "write")
+            await common.grants.give(
+                FEATURE, view.owner, given, name, can_edit=right == "write", maker=view.user
+            )
             await common.grants.revoke(FEATURE, view.owner, ended, name)
             if name not in known:
                 await self._notify(view, name, right)
@@ -113,6 +116,14 @@ class CalendarSharing:
             raise NotAllowed(f"“{view.title}” is not shared with you by name; you can hide it")
         await self._revoke(view, view.user)
 
+    async def end_own_shares(self, group_name: str, user: str) -> None:
+        """Remove the shares that a former manager has made for themselves, which give no right."""
+        grants, group = self._common.grants, await find_group(self._common.table, group_name)
+        if group is not None and user in group.former_managers:
+            for grant in await grants.given(FEATURE, group_name):
+                if grant.grantee == user and grant.maker in (user, ""):
+                    await grants.revoke(FEATURE, group_name, grant.item, user)
+
     def link(self, view: CalendarView) -> PublicLink | None:
         require_managing(view)
         properties = view.collection.properties
@@ -123,16 +134,29 @@ class CalendarSharing:
 
     @retry_on_conflict
     async def set_link(self, view: CalendarView, right: LinkRight | None) -> PublicLink | None:
-        """Create the link, or change what it shows. None revokes it, and a later one has another address."""
+        """Create the link, or change what it shows. None revokes it, and a later one has another address.
+
+        An orphaned link becomes the user's, see `links`.
+        """
         require_managing(view)
         collections = self._calendars.collections
         old = await collections.refreshed(view.collection)
-        properties = {k: x for k, x in old.properties.items() if k not in (LINK, _LINK_RIGHT)}
+        properties = {
+            k: x for k, x in old.properties.items() if k not in (LINK, _LINK_RIGHT, LINK_MAKER)
+        }
         table, environment = self._common.table, self._common.environment
         secret = old.properties.get(LINK) or environment.entropy(16).hex()
         column = link_column(view.owner, secret)
         if right is not None:
             properties |= {LINK: secret, _LINK_RIGHT: right}
+            if group := await find_group(table, view.owner):
+                maker = maker_of(old)
+                if maker is None or await is_orphaned(table, group, maker):
+                    maker = Maker(view.user, environment.now(), secret)
+                elif right != old.properties.get(_LINK_RIGHT):
+                    opened_by = (view.user, environment.now()) if right == "read" else None
+                    maker = msgspec.structs.replace(maker, opened_by=opened_by)
+                properties[LINK_MAKER] = msgspec.json.encode(maker).decode()
             if LINK not in old.properties:
                 await table.put(LINK_INDEX, column, b"%d" % environment.now())
         view.collection = await collections.update(old, properties=properties)
@@ -145,19 +169,17 @@ class CalendarSharing:
         collections = self._calendars.collections
         for each in await collections.all(owner) if is_valid_name(owner) and secret else ():
             is_linked = hmac.compare_digest(each.properties.get(LINK, "").encode(), secret.encode())
-            if is_linked and await self.is_active(owner):
+            if is_linked and await is_active(self._common.table, each):
                 shows_all = each.properties.get(_LINK_RIGHT) == "read"
                 access = Access.READ if shows_all else Access.FREE_BUSY
                 is_of_group = not await self._common.accounts.exists(owner)
                 return CalendarView(collections, None, "", each, access, is_of_group)
         raise NoSuchCollection("this link does not exist, or it has been revoked")
 
-    async def is_active(self, owner: str) -> bool:
-        """Return whether the links of an owner work."""
-        if account := await self._common.accounts.get(owner):
-            return not account.disabled
-        group = await find_group(self._common.table, owner)
-        return group is not None and group.has_calendar
+    async def is_suspended(self, view: CalendarView) -> bool:
+        """Return whether the calendar has a link that does not work. This needs no right."""
+        calendar = view.collection
+        return LINK in calendar.properties and not await is_active(self._common.table, calendar)
 
     async def _revoke(self, view: CalendarView, name: str) -> None:
         for item in (view.collection.id, busy_item(view.collection)):

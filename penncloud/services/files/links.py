@@ -4,24 +4,25 @@ Everyone who knows the address of a link has access, unless it has a password. A
 so one mutation revokes it. The row `link/TOKEN` and the index of all links only help to find it.
 
 A link in a team folder works only while the member who made it may edit there. Otherwise, that member would
-keep access through it after leaving.
+keep access through it after leaving. The same holds for each member who has lifted one of its limits.
 """
 
 from __future__ import annotations
 
+import math
 from datetime import UTC, date, timedelta, tzinfo
 from typing import Final
 
 import msgspec
 from attrs import frozen
 
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.times import end_of_day
 from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry
 from penncloud.services.files.tree import Tree, files_row
 from penncloud.services.identity.accounts import Account, find_account
-from penncloud.services.identity.grants import Right, member_right
+from penncloud.services.identity.grants import has_lost_right
 from penncloud.services.identity.groups import Group, find_group
 from penncloud.services.identity.public_links import LinkState
 from penncloud.store.table import Cell, Table
@@ -58,6 +59,7 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
     can_upload: bool = False
     creator: str = ""  # in a team folder, the member who made it; "" if it was handed over
     token: str = ""  # not stored
+    opened_by: tuple[tuple[str, float], ...] = ()  # who else has lifted a limit, and when
 
     @property
     def last_day(self) -> date | None:
@@ -68,6 +70,14 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def has_expired(self, now: float) -> bool:
         return self.expires is not None and self.expires <= now
+
+    def lifts_limit_of(self, old: Link) -> bool:
+        """Return whether somebody may read through this version of a link who could not through `old`."""
+        return (
+            old.password_hash not in ("", self.password_hash)
+            or (old.can_upload and not self.can_upload)
+            or (self.expires or math.inf) > (old.expires or math.inf)
+        )
 
     def state(self, now: float, *, exists: bool, is_suspended: bool) -> LinkState:
         """Return whether the link works, or why not. `exists`: its file or folder is not deleted."""
@@ -122,14 +132,11 @@ async def is_suspended(table: Table, owner: str, account: Account | None, link: 
 
 
 async def is_orphaned(table: Table, group: Group | None, link: Link) -> bool:
-    """Return whether the member who made a link of this group can no longer edit its folder."""
-    if not link.creator:
-        return False
-    if member_right(group, link.creator) < Right.EDIT:
-        return True
-    account = await find_account(table, link.creator)
-    # A newer account has only the name of the one who made the link.
-    return account is None or account.disabled or account.created > link.created
+    """Return whether a member who has made or opened a link of this group can no longer edit its folder."""
+    if group is None:
+        return bool(link.creator)
+    makers = [(link.creator, link.created), *link.opened_by]
+    return any(await gather(has_lost_right(table, group, *each) for each in makers if each[0]))
 
 
 def decode_link(cell: Cell) -> Link:

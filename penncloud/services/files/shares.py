@@ -136,18 +136,20 @@ class Shares:
             raise CannotShare(f"there is no {'group' if is_group else 'user'} “{name}”")
 
     async def share(
-        self, entry: Entry, name: str, *, can_edit: bool, is_group: bool = False
+        self, entry: Entry, name: str, *, can_edit: bool, is_group: bool = False, maker: str = ""
     ) -> bool:
         """Share a file or folder with a user or group, or change its right.
 
-        Return whether the share is new. Raises CannotShare, NoSuchEntry, NameTaken.
+        Return whether the share is new. For `maker`, see `Grant`. Raises CannotShare, NoSuchEntry, NameTaken.
         """
         if entry.owner or entry.id == ROOT:
             raise CannotShare("only your own files and folders can be shared")
         await self.check_recipient(name, is_group=is_group)
         entry = await self._with_node(entry)
         try:
-            is_new = await self._grants.give(FILES, self._owner, entry.id, name, can_edit=can_edit)
+            is_new = await self._grants.give(
+                FILES, self._owner, entry.id, name, can_edit=can_edit, maker=maker
+            )
         except CannotGrant as error:
             raise CannotShare(str(error)) from error
         if is_group:
@@ -239,7 +241,9 @@ class Shares:
         group = await find_group(self._table, self._owner)
         for link in links:
             if link.entry_id in copied and not await is_orphaned(self._table, group, link):
-                moved = msgspec.structs.replace(link, entry_id=copied[link.entry_id], creator="")
+                moved = msgspec.structs.replace(
+                    link, entry_id=copied[link.entry_id], creator="", opened_by=()
+                )
                 await self._table.put(LINK_INDEX, index_column(heir, link.token), b"")
                 await self._table.put(copies.row, link_column(link.token), encode_link(moved))
                 await self._table.put(link_row(link.token), OWNER, heir.encode())

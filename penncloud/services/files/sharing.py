@@ -186,7 +186,13 @@ class Sharing:
         told = {user}
         for name, users in members.items():
             is_group = users is not None
-            is_new = await origin.shares.share(stored, name, can_edit=can_edit, is_group=is_group)
+            is_new = await origin.shares.share(
+                stored,
+                name,
+                can_edit=can_edit,
+                is_group=is_group,
+                maker=user if origin.team else "",
+            )
             if is_new:
                 recipients = sorted(({name} if users is None else set(users)) - told)
                 await notify_of_share(self._common, user, recipients, stored)
@@ -249,10 +255,12 @@ class Sharing:
             link = msgspec.structs.replace(link, password_hash=await self._hash(user, password))
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
+        now = self._common.environment.now()
         if await self._is_orphaned(given):
-            link = msgspec.structs.replace(
-                link, creator=user, created=self._common.environment.now()
-            )
+            link = msgspec.structs.replace(link, creator=user, created=now, opened_by=())
+        elif given.origin.team and user != link.creator and link.lifts_limit_of(given.access):
+            opened_by = dict(link.opened_by) | {user: now}
+            link = msgspec.structs.replace(link, opened_by=tuple(opened_by.items()))
         await given.origin.shares.change_link(link)
         return Given(given.origin, link)
 

@@ -20,6 +20,7 @@ from penncloud.services.files.entries import (
     team_folder_id,
 )
 from penncloud.services.files.shares import unmount
+from penncloud.services.files.space import FILES
 from penncloud.services.files.tree import (
     MOUNTS,
     TREE,
@@ -59,7 +60,9 @@ async def follow_member(trees: Trees, group: str, user: str, *, is_member: bool)
             await unmount(own, folder_id)
         await shares.mount_for_member(folder_id, user)
     else:
-        await shares.unmount_if_ended(folder_id, user)
+        made = {each.item for each in await trees.grants.given(FILES, group) if each.maker == user}
+        for entry_id in sorted({folder_id, *made}):
+            await shares.unmount_if_ended(entry_id, user)
 
 
 @retry_on_conflict

@@ -46,7 +46,7 @@ class Team:
     @property
     def purgers(self) -> frozenset[str]:
         """The managers who can edit. If there are any, only they may delete trash and versions."""
-        return frozenset(self.group.managers).difference(self.group.readers)
+        return self.group.editing_managers
 
     @property
     def can_purge(self) -> bool:

@@ -6,6 +6,9 @@ An owner is a user or a group. A feature names what can be shared, its *items*, 
 A grant is one cell of its owner, so one mutation revokes it. A group is written as `@NAME` there, which lets
 one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
 find the grant. It is written first. Version 0.3, which grants only to users, writes none.
+
+A grant gives nothing to the member who has made it for a group, not even through another group. Otherwise,
+that member would keep access after leaving. For everybody else it stays.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ GRANT_ROWS: Final = RowKind(
     "grants/{owner}",
     "The rights that an owner has given, and an index of those that it has received.",
     {
-        "to/FEATURE/ITEM/GRANTEE": "JSON: the right of a user, or of a group as `@NAME`",
+        "to/FEATURE/ITEM/GRANTEE": "JSON: the right of a user, or of a group as `@NAME`, and its maker",
         "from/FEATURE/OWNER/ITEM": "empty; OWNER may have given a right to ITEM",
     },
 )
@@ -66,8 +69,17 @@ def member_right(group: Group | None, user: str) -> Right:
     return Right.READ if user in group.readers else Right.EDIT
 
 
+async def has_lost_right(table: Table, group: Group | None, user: str, made_s: float) -> bool:
+    """Return whether a member who has made a link for a group at a Unix time can no longer edit there."""
+    if member_right(group, user) < Right.EDIT:
+        return True
+    account = await find_account(table, user)
+    # A newer account has only the name of the one who made the link.
+    return account is None or account.disabled or account.created > made_s
+
+
 class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The right of a user or group to an item. Only the first two fields are stored."""
+    """The right of a user or group to an item. Only `created`, `can_edit` and `maker` are stored."""
 
     created: float  # Unix seconds
     can_edit: bool = False
@@ -75,6 +87,7 @@ class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
     item: str = ""
     grantee: str = ""
     is_group: bool = False
+    maker: str = ""  # a member of the owner, or the owner; version 0.4 stores none
 
     @property
     def right(self) -> Right:
@@ -115,16 +128,20 @@ class Grants:
         _, prefix = self._cell(feature, "", f"{item}/")
         return prefix + user.encode(), prefix + _GROUP.encode()
 
-    async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
+    async def right(
+        self, feature: str, owner: str, item: str, user: str, *, needs_maker: bool = False
+    ) -> Right:
         """Return what a user may do with an item. This takes no read for the user's own.
 
         Members have `member_right` to what a group owns. Grants do not apply while their owner is disabled,
-        or is a group that has the feature switched off.
+        or is a group that has the feature switched off. `needs_maker`: a grant to the user that names no
+        maker counts as made by the user.
         """
         if user == owner:
             return Right.OWN
         granted, account = await both(
-            self.granted(feature, owner, item, user), find_account(self._table, owner)
+            self.granted(feature, owner, item, user, needs_maker=needs_maker),
+            find_account(self._table, owner),
         )
         if account is not None:
             return Right.NONE if account.disabled else granted
@@ -168,22 +185,25 @@ class Grants:
             right = Right.OWN if owner == user else member_right(joined.get(owner), user)
             rights |= {(owner, item): right for item in items[owner]}
         for grant in grants:
-            if not grant.is_group or grant.grantee in joined:
+            if grant.maker != user and (not grant.is_group or grant.grantee in joined):
                 key = grant.owner, grant.item
                 rights[key] = max(rights[key], grant.right)
         off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
         return {key: Right.NONE if key[0] in off else right for key, right in rights.items()}
 
-    async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
+    async def granted(
+        self, feature: str, owner: str, item: str, user: str, *, needs_maker: bool = False
+    ) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""
         own = await self._find(feature, owner, item, user)
-        best = Right.NONE if own is None else own.right
+        void_makers = (user, "") if needs_maker else (user,)
+        best = Right.NONE if own is None or own.maker in void_makers else own.right
         if best < Right.EDIT:
             grants = await self._scan(feature, owner, f"{item}/{_GROUP}")
             better = [each for each in grants if each.item == item and each.right > best]
             members = await gather(group_members(self._table, each.grantee) for each in better)
             for grant, users in zip(better, members, strict=True):
-                if user in users:
+                if user in users and grant.maker != user:
                     best = max(best, grant.right)
         return best
 
@@ -208,7 +228,7 @@ class Grants:
         return {GROUPS, *rows, *map(GRANT_ROWS.row, names)}
 
     async def give(
-        self, feature: str, owner: str, item: str, grantee: str, *, can_edit: bool
+        self, feature: str, owner: str, item: str, grantee: str, *, can_edit: bool, maker: str = ""
     ) -> bool:
         """Give a user or group a right, or change it. Return whether the grant is new. Raises CannotGrant."""
         if grantee == owner:
@@ -216,7 +236,7 @@ class Grants:
         is_group = not await self._accounts.exists(grantee)
         if is_group and await find_group(self._table, grantee) is None:
             raise CannotGrant(f"there is no user or group “{grantee[:100]}”")
-        grant = Grant(self._environment.now(), can_edit, owner, item, grantee, is_group)
+        grant = Grant(self._environment.now(), can_edit, owner, item, grantee, is_group, maker)
         is_new = await self._find(feature, owner, item, _stored_name(grant)) is None
         if is_new and len(await self.given(feature, owner)) >= MAX_GRANTS:
             raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
@@ -234,9 +254,16 @@ class Grants:
         self, feature: str, owner: str, heir: str, items: Mapping[str, str]
     ) -> None:
         """Copy the grants of an owner to the heir. `items` maps the owner's items to those of the heir."""
+        group = await find_group(self._table, owner)
         for grant in await self.given(feature, owner):
-            if grant.item in items and grant.grantee != heir:
-                copy = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
+            if grant.item in items and grant.grantee not in (heir, grant.maker):
+                is_former = (
+                    grant.maker not in ("", owner) and member_right(group, grant.maker) < Right.EDIT
+                )
+                maker = grant.maker if is_former else heir
+                copy = msgspec.structs.replace(
+                    grant, owner=heir, item=items[grant.item], maker=maker
+                )
                 await self._put(feature, copy)
 
     async def delete_given(self, feature: str, owner: str) -> None:
@@ -311,7 +338,9 @@ class Grants:
         await self._table.put(*_index_cell(feature, grant.owner, grant.item, grant.grantee), b"")
         row, column = self._cell(feature, grant.owner, f"{grant.item}/{_stored_name(grant)}")
         await self._table.put(
-            row, column, msgspec.json.encode(Grant(grant.created, grant.can_edit))
+            row,
+            column,
+            msgspec.json.encode(Grant(grant.created, grant.can_edit, maker=grant.maker)),
         )
 
     def _cell(self, feature: str, owner: str, key: str) -> tuple[bytes, bytes]:
@@ -334,4 +363,6 @@ def _grant(owner: str, key: str, value: bytes) -> Grant:
     item, _, name = key.rpartition("/")
     stored = msgspec.json.decode(value, type=Grant)
     grantee = name.removeprefix(_GROUP)
-    return Grant(stored.created, stored.can_edit, owner, item, grantee, is_group=grantee != name)
+    return Grant(
+        stored.created, stored.can_edit, owner, item, grantee, grantee != name, stored.maker
+    )

@@ -57,6 +57,7 @@ MAX_OUTSIDE_MEMBERS: Final = 500
 _ROW: Final = GROUPS
 _INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
 _LEAVING: Final = b"leaving"
+_DELETED: Final = "(deleted)"  # nobody's name
 _MEMBERS_AT_ONCE: Final = 8
 # For more users, reading all groups is cheaper than the index.
 _MAX_LOOKED_UP: Final = 1000
@@ -84,7 +85,14 @@ class Group(msgspec.Struct, frozen=True, omit_defaults=True):
     has_channel: bool = False
     has_calendar: bool = False
     members_only: bool = False  # it accepts mail only from members
+    former_readers: tuple[str, ...] = ()  # were readers when they left, see `Groups.add`
+    absent_readers: tuple[str, ...] = ()  # those of them whom no administrator has removed
+    former_managers: tuple[str, ...] = ()  # may have made the shares and links that name no maker
     name: str = ""
+
+    @property
+    def editing_managers(self) -> frozenset[str]:
+        return frozenset(self.managers).difference(self.readers)
 
 
 class GroupChanges(TypedDict, total=False):
@@ -196,19 +204,28 @@ class Groups:
         cells = await self._table.get_many(_ROW, [name.encode() for name in names])
         return [_group(cell) for cell in cells if cell is not None]
 
-    async def add(self, name: str, *users: str) -> Group:
-        """Add users to a group. Raises NoSuchGroup, NoSuchAccount."""
-        await self._check_accounts(users)
-        return await self._change(name, lambda members: {*members, *users})
+    async def add(self, name: str, *users: str, is_delegated: bool = False) -> Group:
+        """Add users to a group. Raises NoSuchGroup, NoSuchAccount.
 
-    async def remove(self, name: str, *users: str) -> Group:
-        """Remove users from a group. Raises NoSuchGroup."""
-        return await self._change(name, lambda members: {*members} - {*users})
+        `is_delegated`: a manager or the provider does it. Only administrators change roles, so a reader
+        returns as a reader if the removal or the addition is delegated.
+        """
+        await self._check_accounts(users)
+        return await self._change(
+            name, lambda old: _with_members(old, {*old.members, *users}, is_delegated=is_delegated)
+        )
+
+    async def remove(self, name: str, *users: str, is_delegated: bool = False) -> Group:
+        """Remove users from a group, see `add`. Raises NoSuchGroup."""
+        return await self._change(
+            name,
+            lambda old: _with_members(old, {*old.members} - {*users}, is_delegated=is_delegated),
+        )
 
     async def set_members(self, name: str, users: Collection[str]) -> Group:
         """Replace the members of a group. Raises NoSuchGroup, NoSuchAccount."""
         await self._check_accounts(users)
-        return await self._change(name, lambda _: {*users})
+        return await self._change(name, lambda old: _with_members(old, {*users}))
 
     async def set_groups(self, user: str, names: Collection[str]) -> None:
         """Add a user to all groups in `names`, and remove them from all others. Raises NoSuchAccount."""
@@ -217,6 +234,13 @@ class Groups:
                 await self.add(group.name, user)
             elif group.name not in names and user in group.members:
                 await self.remove(group.name, user)
+
+    async def forget(self, user: str) -> None:
+        """Remove a deleted user from all groups, with the former roles that a namesake would get."""
+        for group in await self.all():
+            if user in (*group.members, *group.former_readers, *group.former_managers):
+                with suppress(NoSuchGroup):
+                    await self._change(group.name, lambda old: _without_name(old, user))
 
     @retry_on_conflict
     async def update(self, name: str, **changes: Unpack[GroupChanges]) -> Group:
@@ -230,8 +254,12 @@ class Groups:
         if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
             raise BadGroup(f"{min(strangers)} is not a member of {name}.")
         outside = _outside_addresses(changes.get("outside", group.outside))
-        fields = {**changes, "outside": outside}
-        changed = _with_members(msgspec.structs.replace(group, **fields), members)
+        joined = _with_members(group, members)
+        changed = _with_roles(
+            joined, changes.get("readers", joined.readers), changes.get("managers", joined.managers)
+        )
+        settings = {k: x for k, x in changes.items() if k not in ("members", "readers", "managers")}
+        changed = msgspec.structs.replace(changed, **{**settings, "outside": outside})
         # Version 0.3 drops the fields that it does not know.
         if changed != Group(changed.members, changed.description, changed.quota, name=name):
             await self._migrations.require_upgrade("these settings")
@@ -273,9 +301,9 @@ class Groups:
         return [cell.col.decode().removeprefix(prefix) async for cell in cells]
 
     @retry_on_conflict
-    async def _change(self, name: str, change: Callable[[tuple[str, ...]], set[str]]) -> Group:
+    async def _change(self, name: str, change: Callable[[Group], Group]) -> Group:
         group, version = await self._read(name)
-        changed = _with_members(group, change(group.members))
+        changed = change(group)
         await self._store(name, version, changed)
         return changed
 
@@ -302,13 +330,34 @@ class Groups:
         return _group(cell), cell.version
 
 
-def _with_members(group: Group, members: set[str]) -> Group:
-    """Return the group with these members. Removed members are no longer readers or managers."""
+def _with_members(group: Group, members: set[str], *, is_delegated: bool = False) -> Group:
+    """Return the group with these members. Removed ones lose their roles; for readers, see `Groups.add`."""
+    readers = {*group.readers, *(group.former_readers if is_delegated else group.absent_readers)}
+    absent = {*group.absent_readers, *(group.readers if is_delegated else ())}
+    return msgspec.structs.replace(
+        _with_roles(group, members & readers, members.intersection(group.managers)),
+        members=tuple(sorted(members)),
+        former_readers=tuple(sorted({*group.readers, *group.former_readers} - members)),
+        absent_readers=tuple(sorted(absent - members)),
+    )
+
+
+def _with_roles(group: Group, readers: Collection[str], managers: Collection[str]) -> Group:
+    changed = msgspec.structs.replace(
+        group, readers=tuple(sorted({*readers})), managers=tuple(sorted({*managers}))
+    )
+    former = group.editing_managers.union(group.former_managers) - changed.editing_managers
+    return msgspec.structs.replace(changed, former_managers=tuple(sorted(former)))
+
+
+def _without_name(group: Group, user: str) -> Group:
+    group = _with_members(group, {*group.members} - {user})
+    managers = {_DELETED if each == user else each for each in group.former_managers}
     return msgspec.structs.replace(
         group,
-        members=tuple(sorted(members)),
-        readers=tuple(sorted(members.intersection(group.readers))),
-        managers=tuple(sorted(members.intersection(group.managers))),
+        former_readers=tuple(each for each in group.former_readers if each != user),
+        absent_readers=tuple(each for each in group.absent_readers if each != user),
+        former_managers=tuple(sorted(managers)),
     )
 
 

@@ -36,7 +36,7 @@ class OwnGroups:
     async def add_members(self, name: str, users: Sequence[str]) -> Group:
         """Raises NotAllowed, NoSuchAccount."""
         await self._managed(name)
-        return await self._admin.add_members(self._user, name, users)
+        return await self._admin.add_members(self._user, name, users, is_delegated=True)
 
     async def remove_member(self, name: str, user: str) -> Group:
         """Raises NotAllowed, BadName."""
@@ -46,7 +46,7 @@ class OwnGroups:
             raise NotAllowed("Only an administrator can remove a manager.")
         if user not in group.members:
             return group  # It can be any text, which must not get into the audit log.
-        return await self._admin.remove_members(self._user, name, [user])
+        return await self._admin.remove_members(self._user, name, [user], is_delegated=True)
 
     async def _managed(self, name: str) -> Group:
         group = await self.get(name)

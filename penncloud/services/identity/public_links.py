@@ -26,8 +26,8 @@ class UnknownLink(PennCloudError):
 class LinkInfo(msgspec.Struct, frozen=True):
     """A public link, whose address ends with `address`. `path` is that of a file, or the name of a calendar.
 
-    `creator` is the member who made it in a team folder. A link is suspended while its owner or creator is
-    disabled, its team folder or calendar is switched off, or its creator cannot edit there.
+    `creator` is the member who made it for a group. A link is suspended while its owner or creator is
+    disabled, its team folder or calendar is switched off, or its creator can no longer share there.
     """
 
     id: str

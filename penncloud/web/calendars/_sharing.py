@@ -124,6 +124,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             shares=shares,
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
             link=sharing.link(view),
+            is_suspended=await sharing.is_suspended(view),
             entered=request.form(),
         )
 

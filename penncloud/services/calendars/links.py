@@ -1,0 +1,60 @@
+"""Whether the public link of a calendar works.
+
+That of a group works only while the manager who made it could make it again. Version 0.4 stores no maker, so
+its links depend on all managers until one of them saves the link.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.calendars.view import LINK
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.collections import Collection
+from penncloud.services.identity.grants import has_lost_right
+from penncloud.services.identity.groups import Group, find_group
+from penncloud.store.table import Table
+
+LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
+
+
+class Maker(msgspec.Struct, frozen=True):
+    """Who has made the link of a group. For a command, `name` is that of the group."""
+
+    name: str
+    made: float  # Unix seconds
+    secret: str  # Version 0.4 keeps this property when it replaces the link.
+    opened_by: tuple[str, float] | None = None  # who has let it show more than busy times, and when
+
+
+def maker_of(calendar: Collection) -> Maker | None:
+    text = calendar.properties.get(LINK_MAKER)
+    maker = msgspec.json.decode(text, type=Maker) if text else None
+    return maker if maker and maker.secret == calendar.properties.get(LINK) else None
+
+
+async def is_active(table: Table, calendar: Collection) -> bool:
+    """Return whether the link of a calendar works. Raises Unavailable."""
+    if account := await find_account(table, calendar.owner):
+        return not account.disabled
+    group = await find_group(table, calendar.owner)
+    if group is None or not group.has_calendar:
+        return False
+    return not await is_orphaned(table, group, maker_of(calendar))
+
+
+async def is_orphaned(table: Table, group: Group, maker: Maker | None) -> bool:
+    """Return whether somebody who has made or opened a link no longer manages the calendar."""
+    if maker is None:
+        checks = (has_lost_right(table, group, each, math.inf) for each in group.editing_managers)
+        return bool(group.former_managers) or any(await gather(checks))
+    for name, time_s in filter(None, [(maker.name, maker.made), maker.opened_by]):
+        if name != group.name and (
+            name not in group.managers or await has_lost_right(table, group, name, time_s)
+        ):
+            return True
+    return False

@@ -1,0 +1,255 @@
+"""What a member of a group has made or had gives no right after the membership or the role."""
+
+from datetime import date
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.view import LINK, Access
+from penncloud.services.files.entries import NoSuchEntry
+from penncloud.services.files.links import NoSuchLink, open_link
+from penncloud.services.identity.collections import NoSuchCollection
+from penncloud.services.identity.own_groups import OwnGroups
+from tests.services.leaving_world import PASSWORD, LeavingWorld
+
+KEY = "lab~default"
+
+
+class LabCase(SynchronousTestCase):
+    """ada and bob manage `lab`, in which rita reads. ada is also in `club`, with gus."""
+
+    def setUp(self):
+        self.world = LeavingWorld()
+        self.do, self.cloud, self.groups = self.world.run, self.world.cloud, self.world.cloud.groups
+        for name in ("admin", "ada", "bob", "rita", "gus"):
+            self.do(self.cloud.accounts.create(name, PASSWORD, reserved_names=True))
+        self.do(self.groups.create("club", members=["ada", "gus"]))
+        self.do(self.groups.create("lab"))
+        self.reset()
+
+    def reset(self):
+        self.do(self.cloud.accounts.set_enabled("ada", True))
+        self.change(members=["ada", "bob", "rita"], managers=["ada", "bob"], readers=["rita"])
+        self.change(has_calendar=True, has_folder=True)
+
+    def change(self, **changes):
+        self.do(self.groups.update("lab", **changes))
+
+    def remove(self, user="ada"):
+        self.do(self.groups.remove("lab", user))
+
+    def delete(self, owner, heir=""):
+        for feature in self.cloud.features if heir else ():
+            self.do(feature.hand_over(owner, heir))
+        for feature in reversed(self.cloud.features):
+            self.do(feature.delete(owner))
+
+
+class ReaderTests(LabCase):
+    def setUp(self):
+        super().setUp()
+        self.managed = OwnGroups(self.groups, self.cloud.user_admin, "ada")
+
+    def test_a_reader_whom_a_manager_has_removed_returns_as_a_reader(self):
+        everybody = ["ada", "bob", "rita"]
+        for add in (
+            lambda: self.managed.add_members("lab", ["rita"]),
+            lambda: self.groups.add("lab", "rita"),
+            lambda: self.groups.set_members("lab", everybody),
+            lambda: self.groups.update("lab", members=everybody),
+        ):
+            self.assertEqual(self.do(self.managed.remove_member("lab", "rita")).readers, ())
+            self.change(description="Changed meanwhile", readers=[])
+            self.assertEqual(self.do(add()).readers, ("rita",))
+
+    def test_a_manager_adds_a_reader_whom_an_administrator_has_removed_as_a_reader(self):
+        self.remove("rita")
+        self.assertEqual(
+            self.do(self.managed.add_members("lab", ["gus", "rita"])).readers, ("rita",)
+        )
+
+    def test_an_administrator_ends_the_role_for_good(self):
+        for readers in (("rita",), ()):
+            self.do(self.managed.remove_member("lab", "rita"))
+            self.assertEqual(self.do(self.managed.add_members("lab", ["rita"])).readers, readers)
+            self.change(readers=[])
+
+    def test_the_name_of_a_deleted_user_keeps_no_role(self):
+        self.change(managers=["ada", "rita"], readers=[])
+        self.change(readers=["rita"])
+        self.do(self.groups.remove("lab", "rita", is_delegated=True))
+        self.delete("rita")
+        self.assertNotIn(("groups", "lab"), self.world.mentions("rita"))
+
+
+class CalendarTests(LabCase):
+    def setUp(self):
+        super().setUp()
+        self.sharing = self.cloud.feature(CalendarsFeature).sharing
+
+    def view(self, user="ada"):
+        return self.do(self.cloud.calendars.open(user, "default" if user == "lab" else KEY))
+
+    def access(self, user="ada"):
+        return {x.key: x.access for x in self.do(self.cloud.calendars.of(user))}.get(KEY)
+
+    def link(self, user="ada", right="read"):
+        return self.do(self.sharing.set_link(self.view(user), right)).path.rpartition("/")[2]
+
+    def link_as_in_0_4(self):
+        old, secret = self.view().collection, "a" * 32
+        self.do(
+            self.cloud.calendars.collections.update(
+                old, properties={**old.properties, LINK: secret}
+            )
+        )
+        return secret
+
+    def works(self, secret):
+        try:
+            return bool(self.do(self.sharing.open_link("lab", secret)))
+        except NoSuchCollection:
+            return False
+
+    def check_each_loss_suspends(self, secret):
+        for lose in (
+            self.remove,
+            lambda: self.change(managers=["bob"]),
+            lambda: self.change(readers=["ada"]),
+            lambda: self.change(has_calendar=False),
+            lambda: self.do(self.cloud.accounts.set_enabled("ada", False)),
+            lambda: self.delete("ada"),
+        ):
+            self.reset()
+            self.assertTrue(self.works(secret))
+            lose()
+            self.assertFalse(self.works(secret))
+        self.world.clock.advance(1)
+        self.do(self.cloud.accounts.create("ada", PASSWORD))
+        self.reset()
+        self.assertFalse(self.works(secret))
+
+    def test_shares_give_their_maker_nothing_and_stay_for_others(self):
+        for right, access in (("busy", Access.FREE_BUSY), ("write", Access.WRITE)):
+            self.reset()
+            self.do(self.sharing.share(self.view(), ["ada", "club"], right))
+            self.change(readers=["ada"])
+            self.assertEqual(self.access(), Access.READ)
+            self.remove()
+            self.assertEqual([self.access(), self.access("gus")], [None, access])
+            self.assertEqual(
+                [x.name for x in self.do(self.sharing.shares(self.view("bob")))], ["club"]
+            )
+
+    def test_a_share_by_another_manager_or_by_a_command_stays(self):
+        for maker in ("bob", "lab"):
+            self.reset()
+            self.do(self.sharing.share(self.view(maker), ["ada"], "read"))
+            self.remove()
+            self.assertEqual(self.access(), Access.READ)
+
+    def test_a_share_of_version_0_4_with_a_manager_counts_as_their_own(self):
+        item = self.view().collection.id
+        for user in ("ada", "rita"):
+            self.do(self.cloud.grants.give("calendars", "lab", item, user, can_edit=True))
+        self.change(managers=[], readers=["ada"])
+        self.assertEqual(self.access(), Access.READ)
+        self.change(members=[])
+        self.assertEqual([self.access(), self.access("rita")], [None, Access.WRITE])
+
+    def test_a_link_works_while_its_maker_manages_the_calendar(self):
+        self.check_each_loss_suspends(self.link())
+
+    def test_a_link_of_version_0_4_depends_on_every_manager(self):
+        self.link("bob")
+        self.check_each_loss_suspends(self.link_as_in_0_4())
+
+    def test_a_link_also_depends_on_the_manager_who_lets_it_show_more(self):
+        self.link("bob", "busy")
+        self.check_each_loss_suspends(self.link())
+
+    def test_the_link_of_another_manager_or_of_a_command_stays(self):
+        for maker in ("bob", "lab"):
+            self.reset()
+            self.do(self.sharing.set_link(self.view(), None))
+            secret = self.link(maker)
+            self.link("ada", "busy")
+            self.remove()
+            self.assertTrue(self.works(secret))
+
+    def test_a_suspended_link_is_listed_and_can_be_taken_over(self):
+        secret = self.link()
+        self.remove()
+        [listed] = self.do(self.cloud.link_admin.following("", 10))
+        self.assertEqual((listed.state, listed.creator), ("suspended", "ada"))
+        self.link("bob")
+        self.assertTrue(self.works(secret))
+
+    def test_a_new_group_with_an_old_name_has_no_shares_or_links(self):
+        self.do(self.sharing.share(self.view(), ["gus"], "read"))
+        self.do(self.sharing.share(self.do(self.cloud.calendars.open("gus")), ["lab"], "read"))
+        secret = self.link()
+        self.delete("lab")
+        self.do(self.groups.create("lab"))
+        self.reset()
+        self.assertEqual((self.access("gus"), self.works(secret)), (None, False))
+        self.assertEqual([x.key for x in self.do(self.cloud.calendars.of("bob"))], ["default", KEY])
+
+
+class FolderTests(LabCase):
+    def setUp(self):
+        super().setUp()
+        self.sharing = self.cloud.sharing
+        self.do(self.cloud.files.home("ada").create_folder(self.find("ada", "lab").id, "Plans"))
+
+    def find(self, user, *names):
+        return self.do(self.cloud.files.home(user).lookup(names))
+
+    def share(self, user, *names):
+        entry = self.find(user, *names)
+        self.do(self.sharing.share(user, entry, ["club"], can_edit=True, sends_mail=False))
+
+    def names(self):
+        return [self.do(self.world.names(user)) for user in ("ada", "gus")]
+
+    def test_a_share_with_another_group_of_its_maker_stays_only_for_the_others(self):
+        self.share("ada", "lab")
+        self.share("ada", "lab", "Plans")
+        self.remove()
+        self.assertEqual(self.names(), [[], ["Plans", "lab"]])
+        self.assertEqual(self.do(self.cloud.files.tree("ada").mounts()), {})
+        self.do(self.groups.remove("club", "ada"))
+        self.do(self.groups.add("club", "ada"))
+        self.assertEqual(self.names()[0], [])
+        self.assertRaises(NoSuchEntry, self.find, "ada", "lab", "Plans")
+        self.share("bob", "lab", "Plans")
+        self.assertEqual(self.names()[0], ["Plans"])
+
+    def test_handing_over_gives_a_former_member_nothing_back(self):
+        self.share("ada", "lab")
+        self.remove()
+        self.delete("lab", heir="bob")
+        self.assertEqual(self.names(), [[], ["lab"]])
+
+    def test_handing_over_keeps_the_share_for_a_maker_who_is_a_member(self):
+        self.share("ada", "lab", "Plans")
+        self.delete("lab", heir="bob")
+        self.assertEqual(self.names(), [["Plans"], ["Plans"]])
+
+    def test_a_link_also_depends_on_the_member_who_lifts_one_of_its_limits(self):
+        def visit():
+            self.do(open_link(self.world.table, token, self.cloud.environment.now()))
+
+        limits = {"last_day": date(2030, 1, 1), "password": "a secret", "can_upload": True}
+        for lifted in ({"last_day": None}, {"password": ""}, {"can_upload": False}):
+            self.reset()
+            token = self.do(self.sharing.create_link("bob", self.find("bob", "lab"), **limits)).id
+            self.do(self.sharing.change_link("ada", token, **lifted))
+            visit()
+            self.remove()
+            self.assertRaises(NoSuchLink, visit)
+            self.do(self.sharing.change_link("bob", token))
+            self.reset()
+            self.do(self.sharing.change_link("ada", token, last_day=date(2029, 1, 1)))
+            self.remove()
+            visit()
