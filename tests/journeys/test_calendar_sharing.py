@@ -28,3 +28,24 @@ class CalendarSharingJourney(Journey):
         page.get_by_role("button", name="Revoke the link").click()
         expect(page.get_by_text("The link no longer works.")).to_be_visible()
         self.assertEqual(sheng.context.request.get(link).status, 404)
+
+    def test_a_manager_takes_over_the_link_of_a_removed_one(self) -> None:
+        moya, mirk = self.new_user("moya"), self.new_user("mirk")
+        self.cluster.penncloud("group", "create", "moraine")
+        self.cluster.penncloud("group", "add", "moraine", "moya", "mirk")
+        self.cluster.penncloud(
+            "group", "set", "moraine", "--calendar", "--managers", "moya", "mirk"
+        )
+        path = "/calendar/moraine~default/sharing"
+        moya.page.goto(self.origin(moya) + path)
+        moya.page.get_by_role("button", name="Create a link").click()
+        link = moya.page.get_by_label("Page", exact=True).input_value()
+        self.cluster.penncloud("group", "remove", "moraine", "moya")
+        self.assertEqual(moya.context.request.get(link).status, 404)
+
+        mirk.page.goto(self.origin(mirk) + path)
+        expect(mirk.page.get_by_text("This link is suspended")).to_be_visible()
+        self.check_page(mirk)
+        mirk.page.get_by_role("button", name="Take over").click()
+        expect(mirk.page.get_by_role("button", name="Save the link")).to_be_visible()
+        self.assertEqual(moya.context.request.get(link).status, 200)
