@@ -18,6 +18,7 @@ VENDOR = ROOT / "static" / "vendor"
 STAMP = VENDOR / "stamp.txt"
 
 # For each folder of static/vendor/, its npm package, and where each file is in that package.
+# `license` in pyproject.toml and docs/decisions/dependencies.md name their licences.
 LIBRARIES = {
     "dompurify": ("dompurify", {"purify.min.js": "dist/purify.min.js"}),
     "event-calendar": (
@@ -25,8 +26,8 @@ LIBRARIES = {
         {
             "event-calendar.min.css": "dist/event-calendar.min.css",
             "event-calendar.min.js": "dist/event-calendar.min.js",
-            # The package lacks the text of its licence, which is in static/licenses.
-            "LICENSE.txt": "package.json",
+            # The package lacks the text of its licence.
+            "LICENSE.txt": ROOT / "static/licenses/event-calendar.txt",
         },
     ),
     "inter": (
@@ -50,14 +51,23 @@ LIBRARIES = {
         },
     ),
     "squire": ("squire-rte", {"squire.mjs": "dist/squire.mjs"}),
-    "tus-js-client": ("tus-js-client", {"tus.min.js": "dist/tus.min.js"}),
+    "tus-js-client": (
+        "tus-js-client",
+        {"tus.min.js": "dist/tus.min.js", "LICENSE_JS_BASE64.txt": "../js-base64/LICENSE.md"},
+    ),
+}
+# For each file of static/vendor/, its source in node_modules.
+FILES = {
+    f"{folder}/{name}": Path(package, source)
+    for folder, (package, files) in LIBRARIES.items()
+    for name, source in {"LICENSE.txt": "LICENSE", **files}.items()
 }
 
 
 def stamp() -> str:
-    """Return a hash of everything that decides the contents of static/vendor/."""
-    lock = (ROOT / "package-lock.json").read_bytes()
-    return hashlib.sha256(lock + repr(LIBRARIES).encode()).hexdigest()
+    """Return a hash of everything that decides the contents of static/vendor/, and a line for each file."""
+    inputs = b"".join((ROOT / name).read_bytes() for name in ("package-lock.json", "setup.py"))
+    return "\n".join([hashlib.sha256(inputs).hexdigest(), *FILES, ""])
 
 
 def install_libraries(npm: str) -> None:
@@ -65,21 +75,20 @@ def install_libraries(npm: str) -> None:
         for name in ("package.json", "package-lock.json"):
             shutil.copy(ROOT / name, directory)
         options = ["--omit=dev", "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"]
+        # The libraries run in browsers, so the version of Node.js that they ask for does not matter.
+        options += ["--no-engine-strict", "--loglevel=error"]
         if subprocess.run([npm, "ci", *options], cwd=directory, check=False).returncode:
             raise SystemExit(
                 "npm could not install the browser libraries. Can it reach its registry?"
             )
         shutil.rmtree(VENDOR, ignore_errors=True)
-        for folder, (package, files) in LIBRARIES.items():
-            for name, source in {"LICENSE.txt": "LICENSE", **files}.items():
-                (VENDOR / folder / name).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(
-                    Path(directory, "node_modules", package, source), VENDOR / folder / name
-                )
+        for name, source in FILES.items():
+            (VENDOR / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(Path(directory, "node_modules", source), VENDOR / name)
     STAMP.write_text(stamp())
 
 
-if STAMP.exists() and STAMP.read_text() == stamp():
+if STAMP.exists() and STAMP.read_text() == stamp() and all((VENDOR / x).exists() for x in FILES):
     setup()
 elif found := shutil.which("npm"):
     install_libraries(found)

@@ -10,7 +10,7 @@ const REDRAW_MS = 150;
 
 /** Show the file at `url` in `stage`. Throws if it is damaged. */
 export async function showPdf(stage, url) {
-  const task = getDocument({ url, wasmUrl: `${VENDOR}wasm/`, isEvalSupported: false, disableAutoFetch: true });
+  const task = getDocument({ url, wasmUrl: `${VENDOR}wasm/`, disableAutoFetch: true });
   const form = stage.querySelector("[data-pdf-password]");
   task.onPassword = (answer, reason) => askForPassword(form, answer, reason === PasswordResponses.INCORRECT_PASSWORD);
   // The size changes when another file is shown, also while this one waits for its password.
@@ -115,7 +115,8 @@ async function draw(file, element) {
 }
 
 function createLink(file, element, { url, dest, rect }, viewport) {
-  const [x1, y1, x2, y2] = viewport.convertToViewportRectangle(rect);
+  const [x1, y1] = viewport.convertToViewportPoint(rect[0], rect[1]);
+  const [x2, y2] = viewport.convertToViewportPoint(rect[2], rect[3]);
   const link = document.createElement("a");
   Object.assign(link.style, {
     left: `${Math.min(x1, x2)}px`, top: `${Math.min(y1, y2)}px`, width: `${Math.abs(x2 - x1)}px`, height: `${Math.abs(y2 - y1)}px`,

@@ -1,0 +1,35 @@
+"""Links in a PDF file, which the viewer lays over the page that pdf.js draws."""
+
+from base64 import b64encode
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+from tests.journeys.test_viewer import _STORE
+from tests.services.test_previews import pdf_file
+
+_LINK = b"/Annots[<</Subtype/Link/Rect[60 600 360 720]/A<</S/URI/URI(https://example.org/)>>>>]"
+
+
+class PdfLinksJourney(Journey):
+    def test_a_page_is_drawn_with_its_link_in_place(self):
+        pdf = pdf_file(b"1 0 0 rg 60 600 300 120 re f").replace(b"/MediaBox", _LINK + b"/MediaBox")
+        visitor = self.new_user("linnea")
+        page = visitor.page
+        page.goto(self.origin(visitor) + "/files/")
+        page.evaluate(_STORE, ["links.pdf", b64encode(pdf).decode()])
+        page.goto(self.origin(visitor) + "/files/links.pdf?preview=1")
+        expect(page.get_by_role("link", name="https://example.org/")).to_be_visible()
+        # In one step, because the viewer replaces these elements whenever it draws the page.
+        colour, box = page.evaluate("""() => {
+          const canvas = document.querySelector(".pdf-pages canvas");
+          const link = document.querySelector(".pdf-pages a");
+          const box = [link.offsetLeft, link.offsetTop, link.offsetWidth, link.offsetHeight];
+          return [
+            [...canvas.getContext("2d").getImageData(canvas.width / 5, canvas.height / 5, 1, 1).data],
+            box.map((pixels) => pixels * 600 / canvas.clientWidth),
+          ];
+        }""")
+        self.assertEqual(colour, [255, 0, 0, 255])
+        for points, expected in zip(box, (60, 80, 300, 120), strict=True):
+            self.assertApproximates(points, expected, 10)
