@@ -44,7 +44,10 @@ def actor() -> str:
 
 
 def change_cloud(
-    arguments: argparse.Namespace, change: Callable[[Cloud, str], Awaitable[object]]
+    arguments: argparse.Namespace,
+    change: Callable[[Cloud, str], Awaitable[object]],
+    *,
+    needs_directory: bool = False,
 ) -> int:
     """Run a use case, which gets the cloud and the `actor`. Print its result if that is a text."""
 
@@ -54,4 +57,4 @@ def change_cloud(
             print(result)
         return DONE
 
-    return with_cloud(arguments, run)
+    return with_cloud(arguments, run, needs_directory=needs_directory)

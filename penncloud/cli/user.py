@@ -9,6 +9,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
+from msgspec.structs import asdict
+
 from penncloud.cli._cloud import actor, change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_json
@@ -35,6 +37,16 @@ def add_to(commands: Any) -> None:
         _passwd,
         details=from_stdin,
     )
+    passwd.add_argument("--revoke", action="store_true", help="also do what `user revoke` does")
+    revoke = add_command(
+        actions,
+        "revoke",
+        "end every way into an account except its password and second factor",
+        _revoke,
+        details="These are sessions, open connections, app passwords, tokens, webhooks, devices, the link"
+        " to a provider, forwarding, reset links and the recovery address.",
+    )
+    add_json_option(revoke)
     list_ = add_command(
         actions,
         "list",
@@ -95,7 +107,18 @@ def add_to(commands: Any) -> None:
     invite.add_argument("--note", default="", help="for administrators, such as the person's name")
     for parser in (reset, invite):
         add_url_option(parser)
-    with_name = (add, profile, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
+    with_name = (
+        add,
+        profile,
+        passwd,
+        revoke,
+        disable,
+        admin,
+        quota,
+        app_password,
+        reset,
+        reset_two_factor,
+    )
     for parser in with_name:
         parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
         parser.set_defaults(run=partial(_run_with_name, parser.get_default("run")))
@@ -122,9 +145,24 @@ def _add(arguments: argparse.Namespace) -> int:
 
 def _passwd(arguments: argparse.Namespace) -> int:
     password = read_password(arguments.name)
-    return change_cloud(
-        arguments, lambda cloud, by: cloud.user_admin.set_password(by, arguments.name, password)
-    )
+
+    async def change(cloud: Cloud, by: str) -> None:
+        admin, name = cloud.user_admin, arguments.name
+        if revoked := await admin.set_password(by, name, password, revokes=arguments.revoke):
+            print(*revoked.sentences(name), sep="\n")
+
+    return change_cloud(arguments, change, needs_directory=arguments.revoke)
+
+
+def _revoke(arguments: argparse.Namespace) -> int:
+    async def change(cloud: Cloud, by: str) -> None:
+        revoked = await cloud.user_admin.revoke(by, arguments.name)
+        if arguments.json:
+            print(format_json(**asdict(revoked)))
+        else:
+            print(*revoked.sentences(arguments.name), sep="\n")
+
+    return change_cloud(arguments, change, needs_directory=True)
 
 
 def _list(arguments: argparse.Namespace) -> int:
@@ -158,13 +196,15 @@ def _disable(arguments: argparse.Namespace) -> int:
                 file=sys.stderr,
             )
 
-    return change_cloud(arguments, change)
+    return change_cloud(arguments, change, needs_directory=True)
 
 
 def _admin(arguments: argparse.Namespace) -> int:
     name, is_admin = arguments.name, not arguments.undo
     return change_cloud(
-        arguments, lambda cloud, by: cloud.user_admin.set_administrator(by, name, is_admin)
+        arguments,
+        lambda cloud, by: cloud.user_admin.set_administrator(by, name, is_admin),
+        needs_directory=True,
     )
 
 

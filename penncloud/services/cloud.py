@@ -109,4 +109,4 @@ class Cloud(Common):
         self.link_admin = LinkAdministration(
             table, self.audit, (FileLinks(self, self.files), calendar_links)
         )
-        self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)
+        self.api_tokens = ApiTokens(table, environment, self.audit, self.ways_in, FEATURE_SCOPES)

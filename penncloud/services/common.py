@@ -33,7 +33,9 @@ from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.people import People
 from penncloud.services.identity.presence import Presence
 from penncloud.services.identity.quotas import Quotas
+from penncloud.services.identity.revocation import Revocations
 from penncloud.services.identity.sessions import Sessions
+from penncloud.services.identity.ways_in import AccessNotifications, WaysIn
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -79,6 +81,18 @@ class Common:
         self.passkeys = Passkeys(
             environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
         )
+        self.ways_in = WaysIn(
+            environment,
+            self.notifications,
+            self.accounts,
+            self.authenticator.app_passwords,
+            self.authenticator.two_factor,
+            self.passkeys,
+        )
+        self.notifications.sources.append(AccessNotifications())
+        self.revocations = Revocations(
+            table, self.accounts, self.jobs, self.audit, self.ways_in, self.features
+        )
         self.sessions = Sessions(table, environment, self.http.session_hours * 3600)
         self.groups = Groups(table, self.accounts, self.jobs, self.migrations, self.features)
         self.grants = Grants(
@@ -91,7 +105,13 @@ class Common:
         )
         self.invitations = Invitations(table, environment)
         self.oidc_links = OidcLinks(
-            table, environment, self.accounts, self.groups, self.migrations, self.audit
+            table,
+            environment,
+            self.accounts,
+            self.groups,
+            self.migrations,
+            self.audit,
+            self.ways_in,
         )
         configured = self.http.sign_up, cluster.quota_bytes
         self.settings = CloudSettings(table, environment, self.migrations, self.audit, configured)
@@ -106,6 +126,8 @@ class Common:
             self.quotas,
             self.audit,
             self.people,
+            self.ways_in,
+            self.revocations,
         )
         self.features += [
             BaseFeature(table, self.jobs),
@@ -117,6 +139,7 @@ class Common:
                 self.invitations,
                 self.grants,
                 self.people,
+                self.revocations,
                 cluster.domains,
             ),
         ]

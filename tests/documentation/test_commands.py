@@ -30,6 +30,8 @@ LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
 
 # The keys of both tables are regular expressions for whole commands.
 EXECUTED_BY = {
+    r"scripts/check-advisories": "tests.packaging.test_advisories.AdvisoryTests",
+    r"penncloud user (revoke( NAME)?|passwd NAME --revoke)": "tests.cli.test_user_revoke.RevokeTests",
     r"mount -t davfs \S+ \S+": "tests.web.dav.test_programs.ProgramTests.test_davfs2",
     r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
@@ -118,7 +120,8 @@ NOT_EXECUTED = {
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"python -m bench\.spam .*|npm pack .*": "needs a corpus of messages from the network",
     r"apt install .*": "needs the network",
-    r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
+    r"scripts/lock( .*)?|npm (outdated|install .*)": "needs the network, and changes the locks",
+    r"pip install -c \S+ -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",

@@ -113,8 +113,7 @@ class LeavingWorld:
         await cloud.mail.aliases.put("both", ["leavy", "other"])
         await cloud.invitations.create("leavy", "a friend")
         self.session = await cloud.sessions.start(await cloud.accounts.get("leavy"))
-        tokens, app_passwords = cloud.authenticator.tokens, cloud.authenticator.app_passwords
-        logins = AppLogins(self.table, self.environment, tokens, app_passwords)
+        logins = AppLogins(self.table, self.environment, cloud.authenticator.tokens, cloud.ways_in)
         login = await logins.start("Phone")
         await logins.grant(login.page_token, "leavy")
         _, self.app_password = await logins.poll(login.poll_token)

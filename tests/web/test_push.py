@@ -108,6 +108,7 @@ class PushCase(ApiCase):
         answer = await self.subscribe(phone.browser, phone.subscription(endpoint))
         self.assertEqual(answer.status, 200, answer.text)
         phone.id = json.loads((await phone.browser.get("/account/push/state")).body)["id"]
+        await self.cloud.notifications.clear(user, "identity/")  # about the new device
         return phone
 
     async def subscribe(self, browser, subscription):

@@ -182,6 +182,20 @@ class Feature:
     async def group_changed(self, group: str) -> None:
         """Follow the settings of a group. Called after each change, also when it is deleted."""
 
+    async def account_disabled(self, user: str) -> None:
+        """Pass on the duties of a user who has been disabled. Access itself needs nothing of this."""
+
+    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+        """Delete the ways into an account that this feature holds. Return their numbers, by plural names.
+
+        Secrets and devices always end. Settings, such as forwarding, end if the revocation `is_complete`.
+        """
+        return {}
+
+    async def end_administration(self, user: str) -> Mapping[str, int]:
+        """Like `revoke`, for the invitations of an administrator who is demoted, disabled or revoked."""
+        return {}
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         """Yield all data of an owner. By default, each row becomes a JSON object of its cells.
 

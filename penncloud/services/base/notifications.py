@@ -60,6 +60,8 @@ FOLLOW_UP: Final = JobKind(
 MAX_NOTIFICATIONS: Final = 100
 MAX_TITLE_CHARS: Final = 150
 MAX_TEXT_CHARS: Final = 200
+# The kind of the notifications about new push devices. They are only listed, or the device would get its own.
+UNALERTED: Final = "device"
 SETTINGS: Final = b"settings"
 _NEW: Final = b"new/"
 _COUNT: Final = b"count"
@@ -124,7 +126,7 @@ class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
     browser_zone: str = ""
 
     def level(self, kind: str) -> Level:
-        return self.levels.get(kind, "alert")
+        return self.levels.get(kind, "silent" if kind == UNALERTED else "alert")
 
 
 @frozen

@@ -183,7 +183,9 @@ class Reminders:
         latest = {each.subject: each for each in sorted(search.due, key=lambda x: x.due_s)}
         fresh = sorted((x for x in latest.values() if x.column not in sent), key=lambda x: x.due_s)
         for reminder in fresh[-MAX_REMINDERS_AT_ONCE:]:
-            await self._send(user, reminder, search.zone)
+            # Mail can be forwarded to somebody who has left the organisation.
+            if not (reminder.is_mail and account.has_lapsed(common.environment.now())):
+                await self._send(user, reminder, search.zone)
         for some in chunks(sorted({each.column for each in search.due} - sent), 100):
             await common.table.mutate(row, [PutCell(column, b"") for column in some])
         # The margin is for a server whose clock is behind.

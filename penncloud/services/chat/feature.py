@@ -109,6 +109,12 @@ class ChatFeature(Feature):
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         await self.of_groups.follow_member(group, user, is_member=is_member)
 
+    async def account_disabled(self, user: str) -> None:
+        await self.channels.name_successors(user)
+
+    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+        return {"webhooks": await self.webhooks.end_all(user)}
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if await find_group(self._table, owner) and (channel := await self.of_groups.find(owner)):
             yield ExportedFile("messages.json", as_json(self._authorship.messages_in(channel)))

@@ -36,6 +36,7 @@ from penncloud.services.chat.model import (
     notification_prefix,
 )
 from penncloud.services.chat.webhook_cells import end_webhooks
+from penncloud.services.identity.ways_in import announcement_prefix
 from penncloud.store.table import (
     Cell,
     DeleteCell,
@@ -206,6 +207,7 @@ class Lists:
     async def _end_membership(self, user: str, channel_id: str) -> None:
         await set_following(self._table, channel_id, user, is_on=False)
         await end_webhooks(self._table, channel_id, user)
+        await self._notifications.clear(user, announcement_prefix(channel_id))
         await self._notifications.clear(user, notification_prefix(channel_id))
 
     async def _drop(self, user: str, channel_id: str) -> None:

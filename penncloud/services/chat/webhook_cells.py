@@ -29,8 +29,9 @@ async def read_webhooks(table: Table, channel_id: str) -> list[StoredWebhook]:
     return [msgspec.json.decode(cell.value, type=StoredWebhook) async for cell in cells]
 
 
-async def end_webhooks(table: Table, channel_id: str, creator: str) -> None:
-    """Revoke the webhooks of somebody who leaves, so that they do not work again after a return."""
+async def end_webhooks(table: Table, channel_id: str, creator: str) -> int:
+    """Delete the webhooks of a user, so that they do not work again after a return. Return their number."""
     own = [each for each in await read_webhooks(table, channel_id) if each.creator == creator]
     if own:
         await table.mutate(channel_row(channel_id), [DeleteCell(each.column) for each in own])
+    return len(own)

@@ -35,6 +35,8 @@ from penncloud.services.chat.webhook_cells import (
     read_webhooks,
 )
 from penncloud.services.common import Common
+from penncloud.services.identity.accounts import find_unrevoked
+from penncloud.services.identity.requesters import Requester, account_for
 
 MAX_WEBHOOKS: Final = 50
 _TOKEN: Final = re.compile(r"(C[0-9A-F]{12})([0-9a-f]{8})([0-9a-f]{32})")
@@ -86,10 +88,12 @@ class Webhooks:
         self._messages = messages
         self._flood = FloodLimit(common.environment.reactor.seconds)
 
-    async def create(self, access: Access, name: str, *, actor: str) -> tuple[Webhook, str]:
+    async def create(
+        self, access: Access, name: str, *, actor: str, requester: Requester = None
+    ) -> tuple[Webhook, str]:
         """Return a new webhook and its token. The user joins a public channel.
 
-        Raises BadWebhook, BadChannel, NotAllowed, UpgradePending.
+        Raises AccessChanged, BadWebhook, BadChannel, NotAllowed, UpgradePending.
         """
         channel, name = access.channel, " ".join(clean_text(name).split())
         if channel.is_direct:
@@ -101,12 +105,22 @@ class Webhooks:
             raise BadWebhook(f"A channel can have at most {MAX_WEBHOOKS} webhooks.")
         await self._common.migrations.require_upgrade("webhooks")
         await self._channels.join(access)
+        if channel.group:
+            # A revocation finds webhooks through the list, which follows a group with a delay.
+            await self._lists.note_author(access.user, channel.id)
         webhook_id, secret = (self._environment.entropy(size).hex() for size in (4, 16))
         stored = StoredWebhook(
             webhook_id, name, access.user, self._environment.now(), _hash(secret)
         )
         await self._table.put(channel.row, stored.column, msgspec.json.encode(stored))
+        try:
+            await account_for(self._table, access.user, requester)
+        except PennCloudError:
+            await self._table.delete(channel.row, stored.column)
+            raise
         await self._common.audit.record(actor, "create webhook", f"{channel.id} {webhook_id}")
+        title, page = f"New webhook “{name}” in #{channel.name}", f"/chat/c/{channel.id}/webhooks"
+        await self._common.ways_in.announce(access.user, title, page, place=channel.id)
         return _public(stored), channel.id + webhook_id + secret
 
     async def all(self, access: Access) -> list[Webhook]:
@@ -135,7 +149,7 @@ class Webhooks:
         if not hmac.compare_digest(stored.secret_hash, _hash(secret)):
             raise NoSuchWebhook
         account, access = await both(
-            self._common.accounts.get(stored.creator),
+            find_unrevoked(self._table, stored.creator),
             find_access(self._table, stored.creator, channel_id),
         )
         if account is None or access is None or not access.is_member:
@@ -165,9 +179,10 @@ class Webhooks:
                 for each in own:
                     yield access.channel, _public(each)
 
-    async def end_all(self, user: str) -> None:
-        async for channel_id in self._lists.all_ever(user):
-            await end_webhooks(self._table, channel_id, user)
+    async def end_all(self, user: str) -> int:
+        """Revoke all webhooks of a user, and return their number."""
+        channel_ids = self._lists.all_ever(user)
+        return sum([await end_webhooks(self._table, each, user) async for each in channel_ids])
 
     async def _get(self, channel_id: str, webhook_id: str) -> StoredWebhook:
         cell = await self._table.get(channel_row(channel_id), WEBHOOK + webhook_id.encode())

@@ -12,6 +12,7 @@ from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
 from penncloud.services.cluster.history import HISTORY, History
+from penncloud.services.cluster.machine_invitations import MachineInvitations
 from penncloud.services.common import Common
 from penncloud.services.mail.feature import MailFeature
 
@@ -67,6 +68,7 @@ class ClusterFeature(Feature):
         notices = common.feature(MailFeature).notices
         self.history = History(common.table, common.environment.now)
         self._directory = common.directory
+        self._environment = common.environment
         self._now = common.environment.now
         self._has_certificate = bool(common.cluster.acme_names)
         self.renewal = CertificateRenewal(common.environment, common.table, common.cluster)
@@ -89,6 +91,12 @@ class ClusterFeature(Feature):
     async def findings(self) -> list[Finding]:
         report = await self.configuration()
         return report.findings() if report is not None else []
+
+    async def end_administration(self, user: str) -> Mapping[str, int]:
+        if self._directory is None:
+            return {}
+        invitations = MachineInvitations(self._environment, self._directory)
+        return {"machine_invitations": await invitations.revoke_all_of(user)}
 
     async def _check_certificate(self, _: str) -> float:
         try:

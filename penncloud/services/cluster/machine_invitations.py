@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final, TypeVar
 
 import msgspec
@@ -90,6 +91,20 @@ class MachineInvitations:
             raise NoSuchInvitation(f"there is no invitation {invitation_id}")
         await self._call(RevokeInvitation(invitation_id), Done)
         await self._record(by, "revoke machine invitation", invitation_id)
+
+    async def revoke_all_of(self, creator: str) -> int:
+        """Revoke the unused invitations of a user, and return their number. Raises only Unavailable."""
+        try:
+            found = (await self.list()).invitations
+        except NotInvited:  # This cloud cannot have any.
+            return 0
+        count = 0
+        for one in found:
+            if one.by == creator and not one.machine:
+                with suppress(NotInvited):  # It has just been used.
+                    await self._call(RevokeInvitation(one.id), Done)
+                    count += 1
+        return count
 
     async def set_password(self, password: str | None) -> None:
         """Set the password with which the admin console can invite, or remove it. Raises BadPassword."""

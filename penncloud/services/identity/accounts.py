@@ -17,6 +17,7 @@ from typing import Final
 
 import msgspec
 from argon2 import PasswordHasher
+from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -56,6 +57,8 @@ TRUSTED_DEVICES: Final = b"trusted-devices"
 PENDING_LOGINS: Final = b"pending-logins"
 # Gets a new random value at each revocation. A connection that was opened with another value has to end.
 REVOKED: Final = b"revoked"
+# Exists until a revocation is finished, see `revocation`. It has `Revocation.is_complete` as JSON.
+REVOKING: Final = b"revoking"
 RESET_LINK_S: Final = 24 * 3600.0
 _RESET: Final = b"reset"
 ACCOUNT: Final = b"account"
@@ -93,9 +96,42 @@ class InvalidLink(PennCloudError):
     """A link for choosing a new password has expired, or was used or replaced."""
 
 
-class _Reset(msgspec.Struct, frozen=True):
+class ResetLink(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A link for choosing a password. Without a `creator`, it was sent to the recovery address."""
+
     token_hash: str
     expires: float  # Unix seconds
+    creator: str = ""  # an administrator, or the user of a command
+    authority: str | None = ""  # the creator's `authority_of` at that time
+    revokes: bool = False  # its use is a complete revocation
+
+
+@frozen
+class Revocation:
+    """What a revocation ends. Unless it `is_complete`, forwarding and the recovery address stay."""
+
+    is_complete: bool = True
+    is_by_administrator: bool = False
+    keeps_recovery_address: bool = False
+
+    def applied_to(self, account: Account) -> Account:
+        """Return the account without the ways in that it holds itself.
+
+        A link leaves its deadline behind, and only an administrator frees the account for another subject.
+        Otherwise users could keep their access after they have left the organisation.
+        """
+        link = account.link
+        if link is not None:
+            link = ProviderLink(
+                link.issuer,
+                "",
+                ends=link.ends,
+                former_subject=link.subject or link.former_subject,
+                is_replaceable=link.is_replaceable or self.is_by_administrator or not link.ends,
+            )
+        is_kept = self.keeps_recovery_address or not self.is_complete
+        address = account.recovery_address if is_kept else ""
+        return msgspec.structs.replace(account, link=link, recovery_address=address)
 
 
 class _Leaving(msgspec.Struct, frozen=True):
@@ -107,10 +143,12 @@ class ProviderLink(msgspec.Struct, frozen=True, omit_defaults=True):
     """The user's identity at an OpenID Connect provider, see `oidc_links`. Times are Unix seconds, or 0."""
 
     issuer: str
-    subject: str
+    subject: str  # empty after a revocation
     label: str = ""  # mail address or name there, only to be shown
     passed: float = 0.0  # the latest login there
     ends: float = 0.0  # see `Account.access_ends`
+    former_subject: str = ""
+    is_replaceable: bool = False  # the user may link another subject
 
 
 class Account(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -147,6 +185,11 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def has_password(self) -> bool:
         return self.password_hash not in (_NO_PASSWORD, _INVITED)
+
+    @property
+    def is_linked(self) -> bool:
+        """Whether a login at the provider opens the account."""
+        return self.link is not None and bool(self.link.subject)
 
     @property
     def is_invited(self) -> bool:
@@ -223,6 +266,28 @@ async def get_account(table: Table, name: str) -> Account:
     if account is None:
         raise NoSuchAccount(f"There is no account {name}.")
     return account
+
+
+async def find_unrevoked(table: Table, name: str) -> Account | None:
+    """Return the account, or None if there is none or a revocation is in progress. This takes one read."""
+    cell, revoking = await table.get_many(user_row(name), [ACCOUNT, REVOKING])
+    return None if revoking else decode_account(name, cell)
+
+
+async def authority_of(table: Table, actor: str, now: float) -> str | None:
+    """Return a text that changes when an administrator's account is revoked or deleted.
+
+    It is None while the account cannot administer, and empty for an actor without one, such as a command.
+    """
+    if not is_valid_name(actor):
+        return ""
+    cell, revoked, revoking = await table.get_many(user_row(actor), [ACCOUNT, REVOKED, REVOKING])
+    account = decode_account(actor, cell)
+    if account is None:
+        return ""
+    if not account.is_admin or account.disabled or account.has_lapsed(now) or revoking:
+        return None
+    return f"{account.created} {revoked.value.hex() if revoked else ''}"
 
 
 class Accounts:
@@ -344,54 +409,106 @@ class Accounts:
         matches = await self.passwords.verify(stored, password, client=client, account=name)
         return account if account and matches and not account.disabled else None
 
-    async def change_password(self, account: Account, new: str, *, client: str = "") -> Account:
+    async def change_password(
+        self, account: Account, new: str, *, client: str = "", revocation: Revocation | None = None
+    ) -> Account:
         """Set a new password and end all sessions, if the account is unchanged since it was verified.
 
         Raises BadPassword, AccountChanged.
         """
-        return await self._set_password(account.name, new, account.version, client)
+        return await self._set_password(
+            account.name, new, account.version, client, revocation=revocation
+        )
 
-    async def set_password(self, name: str, new: str, *, may_be_common: bool = False) -> Account:
+    async def set_password(
+        self,
+        name: str,
+        new: str,
+        *,
+        may_be_common: bool = False,
+        revocation: Revocation | None = None,
+    ) -> Account:
         """Set a new password as an administrator, and end all sessions. Raises BadPassword, NoSuchAccount."""
-        return await self._set_password(name, new, may_be_common=may_be_common)
+        return await self._set_password(
+            name, new, may_be_common=may_be_common, revocation=revocation
+        )
 
-    async def create_reset_token(self, name: str) -> str:
+    async def revoke(self, name: str, revocation: Revocation) -> Account:
+        """Begin a revocation, which `Revocations` has to finish. Raises NoSuchAccount, AccountLeaving."""
+        return await self._change(name, None, end_sessions=True, revocation=revocation)
+
+    async def create_reset_token(
+        self, name: str, creator: str = "", *, revokes: bool = False, sent_to: str = ""
+    ) -> str:
         """Return a secret token with which the user can choose a new password within `RESET_LINK_S`.
 
-        It replaces an earlier one. Raises NoSuchAccount, AccountLeaving.
+        It replaces an earlier one, see `ResetLink`. Raises NoSuchAccount, AccountLeaving, and AccountChanged
+        if it is to be `sent_to` another address than the recovery address.
         """
         token = self._environment.entropy(24).hex()
-        await self.put_reset_token(name, token, RESET_LINK_S)
+        await self.put_reset_token(
+            name, token, RESET_LINK_S, creator, revokes=revokes, sent_to=sent_to
+        )
         return token
 
-    async def put_reset_token(self, name: str, token: str, valid_s: float) -> None:
+    @retry_on_conflict
+    async def put_reset_token(
+        self,
+        name: str,
+        token: str,
+        valid_s: float,
+        creator: str,
+        *,
+        revokes: bool = False,
+        sent_to: str = "",
+    ) -> None:
         """Like `create_reset_token`, with a token of the caller."""
-        await self._changeable(name)
-        reset = _Reset(_hash_token(token), self._environment.now() + valid_s)
-        await self._table.put(user_row(name), _RESET, msgspec.json.encode(reset))
+        account, now = await self._changeable(name), self._environment.now()
+        if sent_to not in ("", account.recovery_address):
+            raise AccountChanged("The recovery address has been changed in the meantime.")
+        authority = await authority_of(self._table, creator, now)
+        reset = ResetLink(_hash_token(token), now + valid_s, creator, authority, revokes)
+        put = PutCell(_RESET, msgspec.json.encode(reset))
+        await self._table.mutate(user_row(name), [account.if_unchanged, put])
 
     async def has_reset_token(self, name: str) -> bool:
-        """Return whether a token has not been used. It may have expired."""
-        return await self._table.get(user_row(name), _RESET) is not None
+        """Return whether a token has neither been used nor lost its creator. It may have expired."""
+        return await self._find_reset(name) is not None
 
-    async def reset_password(self, name: str, token: str, new: str, *, client: str = "") -> Account:
-        """Set a new password with a token of `create_reset_token`, and end all sessions.
+    async def reset_password(
+        self, name: str, token: str, new: str, *, client: str = "", revokes: bool = False
+    ) -> Account:
+        """Set a new password with a token of `create_reset_token`. Raises InvalidLink, BadPassword.
 
-        App passwords and API tokens are deleted, because an intruder may have created one.
-        Raises InvalidLink, BadPassword.
+        This begins a revocation, which is complete if the user or the link `revokes`.
         """
-        await self.check_reset_token(name, token)
-        return await self._set_password(name, new, client=client, reset_token=token)
+        reset, _ = await self.check_reset_token(name, token)
+        revocation = Revocation(
+            revokes or reset.revokes,
+            is_by_administrator=bool(reset.creator),
+            keeps_recovery_address=not reset.creator,
+        )
+        return await self._set_password(
+            name, new, client=client, reset_token=token, revocation=revocation
+        )
 
-    async def check_reset_token(self, name: str, token: str) -> IfVersion:
-        """Return the condition that a token is still valid. Raises InvalidLink."""
-        cell = await self._table.get(user_row(name), _RESET) if is_valid_name(name) else None
-        if cell is not None:
-            reset = msgspec.json.decode(cell.value, type=_Reset)
-            is_right = hmac.compare_digest(reset.token_hash, _hash_token(token))
-            if is_right and self._environment.now() < reset.expires:
-                return IfVersion(_RESET, cell.version)
+    async def check_reset_token(self, name: str, token: str) -> tuple[ResetLink, IfVersion]:
+        """Return the link of a token, and the condition that it is still there. Raises InvalidLink."""
+        if found := await self._find_reset(name):
+            is_right = hmac.compare_digest(found[0].token_hash, _hash_token(token))
+            if is_right and self._environment.now() < found[0].expires:
+                return found
         raise InvalidLink("This link has expired or was already used.")
+
+    async def _find_reset(self, name: str) -> tuple[ResetLink, IfVersion] | None:
+        cell = await self._table.get(user_row(name), _RESET) if is_valid_name(name) else None
+        if cell is None:
+            return None
+        reset = msgspec.json.decode(cell.value, type=ResetLink)
+        authority = await authority_of(self._table, reset.creator, self._environment.now())
+        if authority is None or authority != reset.authority:
+            return None
+        return reset, IfVersion(_RESET, cell.version)
 
     async def _set_password(
         self,
@@ -401,6 +518,7 @@ class Accounts:
         client: str = "",
         *,
         reset_token: str = "",
+        revocation: Revocation | None = None,
         may_be_common: bool = False,
     ) -> Account:
         check_password(name, new, may_be_common=may_be_common)
@@ -409,6 +527,7 @@ class Accounts:
             name,
             version,
             reset_token=reset_token,
+            revocation=revocation,
             end_sessions=True,
             password_hash=password_hash,
             default_password=False,
@@ -418,21 +537,25 @@ class Accounts:
         """Give a user administrator rights, or take them away. Ends all sessions. Raises NoSuchAccount."""
         return await self._change(name, None, end_sessions=True, administrator=administrator)
 
-    async def set_recovery_address(self, name: str, address: str) -> Account:
-        """Set the mail address for forgotten passwords ("": none). Raises NoSuchAccount."""
+    async def set_recovery_address(
+        self, name: str, address: str, version: int | None = None
+    ) -> Account:
+        """Set the address for forgotten passwords ("": none). Raises NoSuchAccount, AccountChanged."""
         # A link that was sent to the earlier address must not work any more.
         forget_link = [DeleteCell(_RESET)]
         return await self._change(
-            name, None, forget_link, end_sessions=False, recovery_address=address
+            name, version, forget_link, end_sessions=False, recovery_address=address
         )
 
     async def set_quota(self, name: str, quota: int | None) -> Account:
         """Set how many bytes a user may store (0: no limit, None: the default). Raises NoSuchAccount."""
         return await self._change(name, None, end_sessions=False, quota=quota)
 
-    async def set_link(self, name: str, link: ProviderLink | None) -> Account:
-        """Set or remove the link to a provider, and end all sessions. Raises NoSuchAccount."""
-        return await self._change(name, None, end_sessions=True, link=link)
+    async def set_link(
+        self, name: str, link: ProviderLink | None, version: int | None = None
+    ) -> Account:
+        """Set or remove the provider's link, and end all sessions. Raises NoSuchAccount, AccountChanged."""
+        return await self._change(name, version, end_sessions=True, link=link)
 
     async def renew_link(self, account: Account, link: ProviderLink) -> Account:
         """Store the times of a login at the provider. Raises AccountChanged."""
@@ -531,6 +654,7 @@ class Accounts:
         *,
         end_sessions: bool,
         reset_token: str = "",
+        revocation: Revocation | None = None,
         **changes: str | bool | int | ProviderLink | None,
     ) -> Account:
         """Change fields of an account, and execute `more` operations in the same mutation.
@@ -542,11 +666,14 @@ class Accounts:
         if version not in (None, account.version):
             raise AccountChanged("The account has been changed in the meantime. Please try again.")
         changed = msgspec.structs.replace(account, **changes)
+        if revocation:
+            changed = revocation.applied_to(changed)
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
         if reset_token:
-            operations.append(await self.check_reset_token(name, reset_token))
-            operations.extend(await self._deletions(name, APP_PASSWORD_PREFIX))
-        if reset_token or changed.disabled:
+            operations.append((await self.check_reset_token(name, reset_token))[1])
+        if revocation:
+            operations.extend(await self._begin_revocation(name, revocation))
+        if revocation or changed.disabled:
             operations.extend(await self._deletions(name, API_TOKEN_PREFIX))
         if end_sessions:
             operations.extend(await self._end_sessions(name))
@@ -558,6 +685,15 @@ class Accounts:
         if account.is_leaving:
             raise AccountLeaving(f"The account {name} is being deleted.")
         return account
+
+    async def _begin_revocation(self, name: str, revocation: Revocation) -> Sequence[SubOperation]:
+        unfinished = await self._table.get(user_row(name), REVOKING)
+        was_complete = unfinished is not None and msgspec.json.decode(unfinished.value, type=bool)
+        return [
+            PutCell(REVOKED, self._environment.entropy(8).hex().encode()),
+            PutCell(REVOKING, msgspec.json.encode(revocation.is_complete or was_complete)),
+            *await self._deletions(name, APP_PASSWORD_PREFIX),
+        ]
 
     async def _end_sessions(self, name: str) -> Sequence[SubOperation]:
         """Return operations that delete all sessions, and fail if a session is started in the meantime."""

@@ -32,6 +32,8 @@ from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import Person, ProfileChange, check_full_name
 from penncloud.services.identity.quotas import Quotas, Usage
+from penncloud.services.identity.revocation import Revocations, Revoked
+from penncloud.services.identity.ways_in import WaysIn
 
 _CONCURRENT_READS: Final = 50
 _NAMES_IN_ENTRY: Final = 50
@@ -159,6 +161,8 @@ class UserAdministration:
     _quotas: Quotas
     _audit: AuditLog
     _people: People
+    _ways_in: WaysIn
+    _revocations: Revocations
 
     async def user(self, name: str) -> UserDetails:
         """Raises NoSuchAccount."""
@@ -199,9 +203,23 @@ class UserAdministration:
             await self._audit.record(actor, "change profile", name)
         return person
 
-    async def set_password(self, actor: str, name: str, password: str) -> None:
-        await self._accounts.set_password(name, password)
+    async def set_password(
+        self, actor: str, name: str, password: str, *, revokes: bool = False
+    ) -> Revoked | None:
+        """Set a password. If it `revokes`, end all other ways in too, and return them."""
+        revoked = None
+        if revokes:
+            revoked = await self._revocations.revoke(actor, name, password)
+        else:
+            await self._accounts.set_password(name, password)
         await self._audit.record(actor, "change password", name)
+        return revoked
+
+    async def revoke(self, actor: str, name: str) -> Revoked:
+        """See `Revocations.revoke`. Raises OwnAccount if the actor could not log in again."""
+        if name == actor and not (await self.user(name)).account.has_password:
+            raise OwnAccount
+        return await self._revocations.revoke(actor, name)
 
     async def set_enabled(self, actor: str, name: str, enabled: bool) -> Account:
         """Raises OwnAccount."""
@@ -210,6 +228,8 @@ class UserAdministration:
         account = await self._accounts.set_enabled(name, enabled)
         await self._audit.record(actor, f"{'enable' if enabled else 'disable'} account", name)
         await self._people.try_to_follow(name)
+        if not enabled:
+            await self._revocations.follow_disabling(account)
         return account
 
     async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:
@@ -223,6 +243,8 @@ class UserAdministration:
         await self._accounts.set_administrator(name, administrator)
         action = f"{'grant' if administrator else 'remove'} administrator rights"
         await self._audit.record(actor, action, name)
+        if not administrator:
+            await self._revocations.follow_lost_role(name)
 
     async def set_quota(self, actor: str, name: str, quota: int | None) -> None:
         await self._accounts.set_quota(name, quota)
@@ -237,13 +259,21 @@ class UserAdministration:
 
     async def create_app_password(self, actor: str, name: str, label: str) -> str:
         """Raises NoSuchAccount, TooManyPasswords."""
-        password = await self._authenticator.app_passwords.create(name, label)
+        password = await self._ways_in.create_app_password(name, label, None)
         await self._audit.record(actor, "create app password", name)
         return password
 
-    async def create_reset_link(self, actor: str, name: str, cloud_url: str) -> str:
-        """Return a link with which a user can choose a new password."""
-        token = await self._accounts.create_reset_token(name)
+    async def create_reset_link(
+        self, actor: str, name: str, cloud_url: str, *, revokes: bool = False
+    ) -> str:
+        """Return a link with which a user can choose a new password.
+
+        If it `revokes`, all other ways in end now, and again at its use, because the old password works
+        until then. Administrators who reset their own password stay logged in, to see the link.
+        """
+        if revokes and name != actor:
+            await self.revoke(actor, name)
+        token = await self._accounts.create_reset_token(name, actor, revokes=revokes)
         await self._audit.record(actor, "reset password", name)
         return reset_link(cloud_url, name, token)
 
@@ -281,17 +311,21 @@ class UserAdministration:
         await self._audit.record(actor, "save group", name)
         return group
 
-    async def add_members(self, actor: str, name: str, users: Sequence[str]) -> Group:
-        group = await self._groups.add(name, *users)
+    async def add_members(
+        self, actor: str, name: str, users: Sequence[str], *, is_delegated: bool = False
+    ) -> Group:
+        group = await self._groups.add(name, *users, is_delegated=is_delegated)
         for some in chunks(users, _NAMES_IN_ENTRY):
             await self._audit.record(actor, f"add {', '.join(some)} to group", name)
         return group
 
-    async def remove_members(self, actor: str, name: str, users: Sequence[str]) -> Group:
+    async def remove_members(
+        self, actor: str, name: str, users: Sequence[str], *, is_delegated: bool = False
+    ) -> Group:
         """Raises BadName for an address in another domain."""
         for user in users:
             check_not_foreign(user)
-        group = await self._groups.remove(name, *users)
+        group = await self._groups.remove(name, *users, is_delegated=is_delegated)
         await self._audit.record(actor, f"remove {', '.join(users)} from group", name)
         return group
 

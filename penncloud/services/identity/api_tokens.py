@@ -26,16 +26,20 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit import AuditLog
-from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import (
+    ACCOUNT,
     API_TOKEN_PREFIX,
+    REVOKING,
     Account,
-    find_account,
+    decode_account,
     get_account,
     is_valid_name,
     user_row,
 )
+from penncloud.services.identity.requesters import Requester, account_for
+from penncloud.services.identity.ways_in import WaysIn
 from penncloud.store.table import (
     Cell,
     Conflict,
@@ -123,11 +127,17 @@ class ApiTokens:
     """
 
     def __init__(
-        self, table: Table, environment: Environment, audit: AuditLog, features: Sequence[str]
+        self,
+        table: Table,
+        environment: Environment,
+        audit: AuditLog,
+        ways_in: WaysIn,
+        features: Sequence[str],
     ) -> None:
         self._table = table
         self._environment = environment
         self._audit = audit
+        self._ways_in = ways_in
         # The rights of a program that sends a password, which proves no second factor.
         self.password_scopes = (ACCOUNT_SCOPE, *features, GROUPS_SCOPE)
         self.scopes = (*self.password_scopes, FORWARDING_SCOPE, TOKENS_SCOPE, ADMIN_SCOPE)
@@ -141,11 +151,12 @@ class ApiTokens:
         *,
         actor: str,
         creator: Rights | None = None,
+        requester: Requester = None,
     ) -> tuple[str, ApiToken]:
         """Create a token that expires after `days`, and return it with its description.
 
         If another token creates it, it has at most the rights `creator`, and does not expire later.
-        Raises NoSuchAccount, TokenRefused.
+        Raises NoSuchAccount, AccessChanged, TokenRefused.
         """
         self._check(scopes, days, creator)
         now = self._environment.now()
@@ -159,10 +170,11 @@ class ApiTokens:
             min((each for each in ends if each is not None), default=None),
             creator=creator.token_id if creator else "",
         )
-        await self._store(name, record)
+        await self._store(name, record, requester)
         created = _describe(record)
         if ADMIN_SCOPE in scopes or actor != name:
             await self._audit.record(actor, "create API token", _audit_text(name, created))
+        await self._ways_in.announce(name, f"New API token “{created.label}”", "/account/tokens")
         return token, created
 
     def _check(self, scopes: Collection[str], days: int | None, creator: Rights | None) -> None:
@@ -178,8 +190,8 @@ class ApiTokens:
             raise TokenRefused(f"a token expires after 1 to {MAX_DAYS:,} days, or never")
 
     @retry_on_conflict
-    async def _store(self, name: str, record: _Record) -> None:
-        account = await get_account(self._table, name)
+    async def _store(self, name: str, record: _Record, requester: Requester) -> None:
+        account = await account_for(self._table, name, requester)
         if account.disabled:
             raise TokenRefused(f"the account {name} is disabled")
         if ADMIN_SCOPE in record.scopes and not account.is_admin:
@@ -230,10 +242,11 @@ class ApiTokens:
         if not is_valid_name(name):
             return None
         row = user_row(name)
-        account, cell = await both(
-            find_account(self._table, name), self._table.get(row, _column(digest))
+        stored, cell, revoking = await self._table.get_many(
+            row, [ACCOUNT, _column(digest), REVOKING]
         )
-        if account is None or account.disabled or cell is None:
+        account = decode_account(name, stored)
+        if account is None or account.disabled or cell is None or revoking:
             return None
         record, now = _record(cell), self._environment.now()
         has_expired = account.has_lapsed(now) or (

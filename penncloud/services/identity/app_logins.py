@@ -20,7 +20,9 @@ from penncloud.services.base import base64url
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.random_codes import new_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
-from penncloud.services.identity.app_passwords import MAX_LABEL_CHARACTERS, AppPasswords
+from penncloud.services.identity.app_passwords import MAX_LABEL_CHARACTERS
+from penncloud.services.identity.requesters import Requester
+from penncloud.services.identity.ways_in import WaysIn
 from penncloud.store.table import Conflict, Table, scan_all
 
 LIFETIME_S: Final = 1200.0
@@ -47,12 +49,12 @@ class AppLogins:
         table: Table,
         environment: Environment,
         tokens: SignedTokens,
-        app_passwords: AppPasswords,
+        ways_in: WaysIn,
     ) -> None:
         self._table = table
         self._entropy = environment.entropy
         self._tokens = tokens
-        self._app_passwords = app_passwords
+        self._ways_in = ways_in
         self._granted = IdempotencyMarks(table, _ROW, b"", environment.now)
 
     async def start(self, app: str) -> AppLogin:
@@ -68,14 +70,15 @@ class AppLogins:
         """Return the name of the app that has started the login. Raises InvalidLogin."""
         return (await self._read_page(page_token))[1]
 
-    async def grant(self, page_token: str, user: str) -> None:
+    async def grant(self, page_token: str, user: str, requester: Requester = None) -> None:
         """Create the app password for `user`. Raises InvalidLogin, TooManyPasswords."""
         login_id, app = await self._read_page(page_token)
         await self._granted.delete_expired()
         if await self._granted.find(login_id) is not None:
             raise InvalidLogin("This app has already been connected.")
         # The app gets the password as soon as there is a mark, so the password must exist before.
-        await self._app_passwords.create(user, app, await self._password(login_id))
+        password = await self._password(login_id)
+        await self._ways_in.create_app_password(user, app, requester, password)
         try:
             await self._table.mutate(_ROW, self._granted.put(login_id, user.encode()))
         except Conflict as conflict:

@@ -14,18 +14,20 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.identity.accounts import (
     ACCOUNT,
     APP_PASSWORD_PREFIX,
+    REVOKING,
     Account,
     decode_account,
     find_account,
-    get_account,
     is_valid_name,
     user_row,
 )
-from penncloud.store.table import Conflict, StorageFull, Table, scan_all
+from penncloud.services.identity.requesters import Requester, account_for
+from penncloud.store.table import Conflict, PutCell, StorageFull, Table, scan_all
 
 MAX_PER_ACCOUNT: Final = 100
 MAX_LABEL_CHARACTERS: Final = 100
@@ -64,17 +66,22 @@ class AppPasswords:
         self._table = table
         self._environment = environment
 
-    async def create(self, name: str, label: str, password: str = "") -> str:
+    @retry_on_conflict
+    async def create(
+        self, name: str, label: str, password: str = "", requester: Requester = None
+    ) -> str:
         """Create an app password for an existing account and return it. It cannot be shown again.
 
-        `password` is a random code, or "" to choose one. Raises NoSuchAccount, TooManyPasswords.
+        `password` is a random code, or "" to choose one.
+        Raises NoSuchAccount, AccessChanged, TooManyPasswords.
         """
-        await get_account(self._table, name)
+        account = await account_for(self._table, name, requester)
         if len(await self.all(name)) >= MAX_PER_ACCOUNT:
             raise TooManyPasswords("Please delete an app password that you no longer use.")
         password = password or new_random_code(self._environment.entropy)
         record = _Record(label.strip()[:MAX_LABEL_CHARACTERS], self._environment.now())
-        await self._table.put(user_row(name), _column(password), msgspec.json.encode(record))
+        put = PutCell(_column(password), msgspec.json.encode(record))
+        await self._table.mutate(user_row(name), [account.if_unchanged, put])
         return password
 
     async def all(self, name: str) -> list[AppPassword]:
@@ -106,9 +113,11 @@ class AppPasswords:
         if not is_valid_name(name) or not is_random_code(password):
             return await find_account(self._table, name), False
         column = _column(password)
-        stored, cell = await self._table.get_many(user_row(name), (ACCOUNT, column))
+        stored, cell, revoking = await self._table.get_many(
+            user_row(name), (ACCOUNT, column, REVOKING)
+        )
         account = decode_account(name, stored)
-        if account is None or account.disabled or cell is None:
+        if account is None or account.disabled or cell is None or revoking:
             return account, False
         record, now = msgspec.json.decode(cell.value, type=_Record), self._environment.now()
         is_known = address == record.address

@@ -36,6 +36,11 @@ from penncloud.services.identity.oidc_links import LINK_ROWS, forget_link, publi
 from penncloud.services.identity.people import DIRECTORY_ROWS, FOLLOW_PROFILE, INDEX_PEOPLE, People
 from penncloud.services.identity.people_results import PERSON, find_people
 from penncloud.services.identity.presence import PRESENCE_ROW
+from penncloud.services.identity.revocation import (
+    END_ADMINISTRATION,
+    FINISH_REVOCATION,
+    Revocations,
+)
 from penncloud.store.table import Table
 
 
@@ -55,7 +60,9 @@ class IdentityFeature(Feature):
                 "photo/small": "the photo as PNG, with 128 pixels a side",
                 "photo/large": "the photo as JPEG, with 512 pixels a side",
                 "logins": "time of the latest login",
-                "reset": "JSON: a link for choosing a new password",
+                "reset": "JSON: a link for choosing a new password, and who has created it",
+                "revoked": "a random text that changes at each revocation",
+                "revoking": "exists during a revocation; `true` if that also ends forwarding",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
                 "app/HASH": "JSON: an app password, by its SHA-256",
                 "token/ID": "JSON: a token for the JSON API, with its SHA-256 and its scopes",
@@ -65,7 +72,11 @@ class IdentityFeature(Feature):
             },
         ),
         RowKind("users/index", "The names of all accounts.", {"NAME": "empty"}),
-        RowKind("groups", "All groups.", {"NAME": "JSON: members, description and quota"}),
+        RowKind(
+            "groups",
+            "All groups.",
+            {"NAME": "`Group` as JSON: members, present and former roles, and settings"},
+        ),
         DIRECTORY_ROWS,
         MEMBERSHIP_ROWS,
         PRESENCE_ROW,
@@ -91,10 +102,16 @@ class IdentityFeature(Feature):
     _invitations: Invitations
     _grants: Grants
     _people: People
+    _revocations: Revocations
     _domains: Sequence[str]
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {FOLLOW_MEMBERS: self._groups.follow, FOLLOW_PROFILE: self._people.follow}
+        return {
+            FOLLOW_MEMBERS: self._groups.follow,
+            FOLLOW_PROFILE: self._people.follow,
+            FINISH_REVOCATION: self._revocations.finish,
+            END_ADMINISTRATION: self._revocations.end_administration,
+        }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
         return {INDEX_MEMBERSHIPS: self._index, INDEX_PEOPLE: self._people.follow}
@@ -111,6 +128,9 @@ class IdentityFeature(Feature):
     async def group_changed(self, name: str) -> None:
         await self._people.follow(name)
 
+    async def end_administration(self, user: str) -> Mapping[str, int]:
+        return {"invitations": await self._invitations.delete_of(user)}
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         account = await self._accounts.get(owner)
         if account is not None:
@@ -122,7 +142,7 @@ class IdentityFeature(Feature):
         return Inheritance(deleted=("memberships",))
 
     async def delete(self, owner: str) -> None:
-        await self._groups.set_groups(owner, ())
+        await self._groups.forget(owner)
         await self._invitations.delete_of(owner)
         await delete_app_logins(self._table, owner)
         await forget_link(self._table, owner)

@@ -1,4 +1,4 @@
-"""Invitations: links with which one person each can create an account."""
+"""Invitations: links with which one person each can create an account, while their creator administers."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.identity.accounts import authority_of
 from penncloud.store.table import Conflict, Table, scan_all
 
 VALID_S: Final = 14 * 86400.0
@@ -57,7 +58,7 @@ class Invitations:
         found = []
         async for cell in scan_all(self._table, _ROW):
             record = msgspec.json.decode(cell.value, type=_Record)
-            if self._is_valid(record):
+            if await self._is_valid(record):
                 expires = record.created + VALID_S
                 found.append(Invitation(cell.col.decode(), record.creator, record.note, expires))
         return sorted(found, key=lambda each: -each.expires)
@@ -86,23 +87,28 @@ class Invitations:
         """Delete an invitation, because the account exists."""
         await self._table.delete(_ROW, _column(token))
 
-    async def delete_of(self, name: str) -> None:
-        """Delete the invitations that a user has created or has used."""
+    async def delete_of(self, name: str) -> int:
+        """Delete the invitations that a user has created or has used. Return their number."""
+        count = 0
         async for cell in scan_all(self._table, _ROW):
             record = msgspec.json.decode(cell.value, type=_Record)
             if name in (record.creator, record.reserved_for):
-                await self._table.delete(_ROW, cell.col)
+                count += await self._table.delete(_ROW, cell.col)
+        return count
 
     async def _find(self, token: str) -> tuple[_Record, int]:
         cell = await self._table.get(_ROW, _column(token))
         if cell is not None:
             record = msgspec.json.decode(cell.value, type=_Record)
-            if self._is_valid(record):
+            if await self._is_valid(record):
                 return record, cell.version
         raise InvalidInvitation("This invitation is no longer valid. Please ask for a new one.")
 
-    def _is_valid(self, record: _Record) -> bool:
-        return self._environment.now() < record.created + VALID_S
+    async def _is_valid(self, record: _Record) -> bool:
+        now = self._environment.now()
+        if now >= record.created + VALID_S:
+            return False
+        return await authority_of(self._table, record.creator, now) is not None
 
 
 def _column(token: str) -> bytes:

@@ -3,6 +3,8 @@
 The account decides: an entry of the index counts only while the account has the same link. The index is
 written before a link and deleted after it, so a crash leaves only entries that do not count. If replacing
 a link is interrupted, neither link opens the account until that is repeated.
+
+A revocation leaves the entries, so that the person is not offered a second account.
 """
 
 from __future__ import annotations
@@ -33,6 +35,9 @@ from penncloud.services.identity.accounts import (
 )
 from penncloud.services.identity.groups import Groups, NoSuchGroup
 from penncloud.services.identity.oidc_claims import Identity
+from penncloud.services.identity.requesters import Requester, account_for
+from penncloud.services.identity.sessions import Session
+from penncloud.services.identity.ways_in import WaysIn
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, PutCell, Table, scan_after
 
 LINK_ROWS: Final = RowKind(
@@ -70,7 +75,7 @@ class OidcLink(msgspec.Struct, frozen=True):
 def public_link(account: Account) -> OidcLink | None:
     """Return the form for scripts and exports."""
     link, ends = account.link, account.access_ends
-    if link is None:
+    if link is None or not account.is_linked:
         return None
     passed = utc_time(link.passed) if link.passed else None
     return OidcLink(
@@ -93,10 +98,17 @@ class OidcLinks:
     _groups: Groups
     _migrations: Migrations
     _audit: AuditLog
+    _ways_in: WaysIn
 
     async def find(self, issuer: str, subject: str) -> Account | None:
         """Return the account that is linked to a subject."""
         return (await self._find(issuer, subject))[0]
+
+    async def was_revoked(self, issuer: str, subject: str) -> bool:
+        """Return whether a revocation has ended the link of a subject, and the account has no other."""
+        cell = await self._table.get(_ROW, _column(issuer, subject))
+        account = await self._accounts.get(cell.value.decode()) if cell else None
+        return account is not None and account.link is not None and not account.is_linked
 
     async def get(self, name: str) -> OidcLink:
         """Raises NoSuchAccount, NoSuchLink."""
@@ -159,15 +171,25 @@ class OidcLinks:
         await self._fill_groups(name, person.groups)
         return account
 
-    async def link_own(self, name: str, issuer: str, person: Identity, days: float) -> Account:
+    async def link_own(
+        self, session: Session, issuer: str, person: Identity, days: float
+    ) -> Account:
         """Link a user who is logged in and has just passed the provider. Raises the errors of `link`.
 
         Users can neither replace nor remove a link, because they would keep their access after leaving.
         """
+        name = session.name
         old = (await get_account(self._table, name)).link
-        if old is not None and old.issuer == issuer and old.subject != person.subject:
-            raise LinkRefused("Your account is already linked. An administrator can change that.")
-        account = await self._link(name, name, self._new_link(issuer, person, days))
+        if old is not None and old.issuer == issuer and not old.is_replaceable:
+            if old.subject not in ("", person.subject):
+                raise LinkRefused(
+                    "Your account is already linked. An administrator can change that."
+                )
+            if not old.subject and old.former_subject != person.subject:
+                raise LinkRefused(
+                    "Your account was linked to somebody else. An administrator can change that."
+                )
+        account = await self._link(name, name, self._new_link(issuer, person, days), session)
         await self._fill_groups(name, person.groups)
         return account
 
@@ -185,12 +207,14 @@ class OidcLinks:
         return await self.get(name)
 
     async def unlink(self, actor: str, name: str) -> None:
-        """Remove a link as an administrator, and end all sessions.
+        """Remove a link, or the deadline of a revoked one, as an administrator, and end all sessions.
 
         Raises NoSuchAccount, NoSuchLink, AccountLeaving, LinkRefused.
         """
-        await self.get(name)
-        if not (await get_account(self._table, name)).has_password:
+        account = await get_account(self._table, name)
+        if account.link is None:
+            raise NoSuchLink(f"The account {name} is not linked.")
+        if not account.has_password:
             raise LinkRefused(
                 f"{name} could not log in any more. Set a password first, or disable the account."
             )
@@ -198,11 +222,20 @@ class OidcLinks:
         await forget_link(self._table, name)
         await self._audit.record(actor, "unlink from provider", name)
 
-    async def _link(self, actor: str, name: str, link: ProviderLink) -> Account:
-        await get_account(self._table, name)
+    @retry_on_conflict
+    async def _link(
+        self, actor: str, name: str, link: ProviderLink, requester: Requester = None
+    ) -> Account:
+        old = await account_for(self._table, name, requester)
         await self._index(name, link)
-        account = await self._accounts.set_link(name, link)
-        await self._audit.record(actor, "link to provider", f"{name}: {link.label or link.subject}")
+        try:
+            account = await self._accounts.set_link(name, link, old.version)
+        except AccountChanged as error:
+            raise Conflict(0, None) from error
+        label = link.label or link.subject
+        await self._audit.record(actor, "link to provider", f"{name}: {label}")
+        text = "Not yours? Change your password here, and end all other ways in."
+        await self._ways_in.announce(name, f"New link to {label}", "/account#oidc", text)
         return account
 
     @retry_on_conflict
@@ -234,7 +267,7 @@ class OidcLinks:
                 change = self._groups.add if groups[group.name] else self._groups.remove
                 action = f"add {name} to" if groups[group.name] else f"remove {name} from"
                 with suppress(NoSuchGroup):
-                    await change(group.name, name)
+                    await change(group.name, name, is_delegated=True)
                     await self._audit.record("(provider)", f"{action} group", group.name)
 
     def _new_link(self, issuer: str, person: Identity, days: float) -> ProviderLink:

@@ -20,6 +20,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base import base64url
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
+from penncloud.services.identity.requesters import Requester
 from penncloud.services.identity.two_factor import Passkey, SecondFactors, TwoFactor
 
 MAX_PER_ACCOUNT: Final = 50
@@ -98,7 +99,14 @@ class Passkeys:
         return options_to_json(options)
 
     async def create(
-        self, name: str, label: str, response: str, origin: str, client: str
+        self,
+        name: str,
+        label: str,
+        response: str,
+        origin: str,
+        client: str,
+        *,
+        requester: Requester = None,
     ) -> list[str]:
         """Store a new passkey from the browser's response, which is JSON.
 
@@ -134,7 +142,7 @@ class Passkeys:
                 raise InvalidPasskey("Please delete a passkey that you no longer use.")
             return msgspec.structs.replace(old, passkeys=(*others, passkey))
 
-        return await self._two_factor.change(name, add)
+        return await self._two_factor.change(name, add, requester)
 
     async def login_options(self, origin: str, client: str) -> str:
         """Return the options of `navigator.credentials.get()` as JSON."""

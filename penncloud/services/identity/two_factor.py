@@ -31,10 +31,10 @@ from penncloud.services.identity.accounts import (
     TRUSTED_DEVICES,
     Account,
     Accounts,
-    get_account,
     is_valid_name,
     user_row,
 )
+from penncloud.services.identity.requesters import Requester, account_for
 from penncloud.store.table import DeleteCell, IfVersion, PutCell, SubOperation, Table
 
 RECOVERY_CODES: Final = 10
@@ -94,7 +94,9 @@ class TwoFactor:
         """Return a secret for an authenticator app. It is not stored before `set_up_app`."""
         return base64.b32encode(self._environment.entropy(20)).decode()
 
-    async def set_up_app(self, name: str, secret: str, code: str) -> list[str]:
+    async def set_up_app(
+        self, name: str, secret: str, code: str, requester: Requester = None
+    ) -> list[str]:
         """Require codes of an authenticator app, which replaces an earlier one.
 
         `code` proves that the app has the secret. Return new recovery codes if two-factor authentication was
@@ -106,6 +108,7 @@ class TwoFactor:
         return await self.change(
             name,
             lambda old: msgspec.structs.replace(old, app_secret=secret, last_step=step),
+            requester,
         )
 
     async def remove_app(self, name: str) -> None:
@@ -122,23 +125,28 @@ class TwoFactor:
         """Delete all second factors. Raises NoSuchAccount."""
         await self.change(name, lambda _: SecondFactors())
 
-    async def create_recovery_codes(self, name: str) -> list[str]:
+    async def create_recovery_codes(self, name: str, requester: Requester = None) -> list[str]:
         """Replace the recovery codes and return the new ones. They cannot be shown again."""
         codes = self._new_recovery_codes()
         await self.change(
-            name, lambda old: msgspec.structs.replace(old, recovery_codes=_hash_all(codes))
+            name,
+            lambda old: msgspec.structs.replace(old, recovery_codes=_hash_all(codes)),
+            requester,
         )
         return codes
 
     @retry_on_conflict
     async def change(
-        self, name: str, change: Callable[[SecondFactors], SecondFactors]
+        self,
+        name: str,
+        change: Callable[[SecondFactors], SecondFactors],
+        requester: Requester = None,
     ) -> list[str]:
         """Store changed second factors, and forget the trusted devices. Raises NoSuchAccount.
 
         Return new recovery codes if this turns two-factor authentication on, else an empty list.
         """
-        account = await get_account(self._table, name)
+        account = await account_for(self._table, name, requester)
         old, version = await self._read(name)
         new = change(old)
         codes = self._new_recovery_codes() if new.is_on and not old.is_on else []

@@ -117,7 +117,7 @@ class Imports:
                 each.fail(failed[each.username])
         await self._fill_groups(actor, changed, report.new_groups)
         invited = [each for each in changed if each.invited]
-        await _for_each(invited, lambda person: self._invite(person, cloud_url.rstrip("/")))
+        await _for_each(invited, lambda person: self._invite(actor, person, cloud_url.rstrip("/")))
         created, updated, errors = map(report.count, ("create", "update", "error"))
         await audit.finish(entry, f"{created} created, {updated} changed, {errors} failed")
         return report
@@ -153,7 +153,7 @@ class Imports:
                 for each in members:
                     each.fail(error)
 
-    async def _invite(self, person: ImportedPerson, cloud_url: str) -> None:
+    async def _invite(self, actor: str, person: ImportedPerson, cloud_url: str) -> None:
         name, token = person.username, self._common.environment.entropy(24).hex()
         link = reset_link(cloud_url, name, token)
         if person.mailed:
@@ -161,7 +161,7 @@ class Imports:
                 label=person.full_name or name, name=name, cloud=cloud_url, link=link
             )
             await self._send(person.email, f"Your account at {self._common.cluster.domain}", text)
-        await self._common.accounts.put_reset_token(name, token, VALID_S)
+        await self._common.accounts.put_reset_token(name, token, VALID_S, actor)
         person.link = link
 
 

@@ -224,7 +224,7 @@ class MailFeature(Feature):
         )
         self.sending = Sending(environment, self.delivery, self.outbox)
         self.admin = MailAdministration(self.aliases, self.queue, common.audit, common.migrations)
-        self.rules = Rules(self.delivery, common.accounts, common.migrations, common.audit)
+        self.rules = Rules(common, self.delivery)
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.calendar_mail = CalendarMail(environment, self.delivery, self.outbox)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
@@ -356,6 +356,11 @@ class MailFeature(Feature):
             await self._can_change(mailbox) and await self.conversations(mailbox).group_more()
         )
         return self._environment.now() if has_more else None
+
+    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+        if not is_complete or not await self._can_change(self.mailbox(user)):
+            return {}
+        return {"forwarding_addresses": await self.rules.end_forwarding(user)}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.delivery.sender_addresses(owner)

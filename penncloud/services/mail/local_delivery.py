@@ -13,7 +13,7 @@ from penncloud.services.base.addresses import Address, BadAddress, ascii_domain,
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import PUSH
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import RESERVED, Account
+from penncloud.services.identity.accounts import RESERVED, Account, find_unrevoked
 from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
 from penncloud.services.identity.user_names import user_name
@@ -145,7 +145,7 @@ class LocalDelivery:
         """Resolve users, groups and outside addresses. A group without a mailbox stands for its members."""
         found: dict[str, LocalRecipient] = {}
         outside: list[str] = []
-        closed: list[Group] = []
+        groups: list[Group] = []
         for name in targets:
             if "@" in name:
                 outside.append(name)
@@ -153,8 +153,7 @@ class LocalDelivery:
             group = await find_group(self._common.table, name)
             if group is not None:
                 outside += group.outside
-                if group.members_only:
-                    closed.append(group)
+                groups.append(group)
                 if group.has_mailbox:
                     found[name] = LocalRecipient(name, quota=group.quota, group=group)
                     continue
@@ -162,7 +161,8 @@ class LocalDelivery:
                 user = await self._accounts.get(member)
                 if user is not None:
                     found[user.name] = _recipient(user)
-        return Destination(list(found.values()), outside, closed)
+        closed = [each for each in groups if each.members_only]
+        return Destination(list(found.values()), outside, closed, groups=groups)
 
     async def has_space(self, destination: Destination, size_bytes: int = 0) -> bool:
         """Return whether somebody there can receive a message of this size. Raises Unavailable.
@@ -195,6 +195,11 @@ class LocalDelivery:
     async def is_enabled(self, user: str) -> bool:
         """Return whether an account exists and is neither disabled nor leaving. Raises Unavailable."""
         account = await self._accounts.get(user)
+        return account is not None and not account.disabled
+
+    async def can_forward(self, user: str) -> bool:
+        """Like `is_enabled`, but also False during a revocation."""
+        account = await find_unrevoked(self._common.table, user)
         return account is not None and not account.disabled
 
     async def can_send_from(self, user: str, address: Address) -> bool:

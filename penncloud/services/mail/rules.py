@@ -12,9 +12,8 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, BadAddress, comparable, parse_address
-from penncloud.services.base.audit import AuditLog
-from penncloud.services.base.migrations import Migrations
-from penncloud.services.identity.accounts import Accounts
+from penncloud.services.common import Common
+from penncloud.services.identity.requesters import Requester, account_for
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.services.mail.aliases import outside_address
 from penncloud.services.mail.filters import Condition, Field, Filter, Test
@@ -85,23 +84,27 @@ class MailFilters(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class Rules:
     """Changes raise BadRule and UpgradePending. The audit log has new and removed forwarding addresses."""
 
+    _common: Common
     _delivery: LocalDelivery
-    _accounts: Accounts
-    _migrations: Migrations
-    _audit: AuditLog
 
     async def forwarding(self, owner: str) -> AutoForward:
         return (await self._settings(owner)).forwarding
 
     async def set_forwarding(
-        self, actor: str, owner: str, typed: Sequence[str], *, keep_copy: bool
+        self,
+        actor: str,
+        owner: str,
+        typed: Sequence[str],
+        *,
+        keep_copy: bool,
+        requester: Requester = None,
     ) -> AutoForward:
         """Forward all new mail to some addresses, or to none."""
         addresses = await self._addresses(owner, typed)
         forwarding = AutoForward(addresses, keep_copy or not addresses)
         if addresses:
-            await self._migrations.require_upgrade("the forwarding")
-        await self._change(actor, owner, lambda old: replace(old, forwarding=forwarding))
+            await self._common.migrations.require_upgrade("the forwarding")
+        await self._change(actor, owner, lambda old: replace(old, forwarding=forwarding), requester)
         return forwarding
 
     async def filters(self, owner: str) -> list[MailFilter]:
@@ -112,7 +115,9 @@ class Rules:
             for each in (await self._settings(owner)).filters
         ]
 
-    async def set_filters(self, actor: str, owner: str, given: Sequence[MailFilter]) -> None:
+    async def set_filters(
+        self, actor: str, owner: str, given: Sequence[MailFilter], requester: Requester = None
+    ) -> None:
         """Replace all filters."""
         folders = await self._folders(owner)
         filters: list[Filter] = []
@@ -125,7 +130,7 @@ class Rules:
                 filters.append(await self.build_filter(owner, each, folder_id))
             except BadRule as error:
                 raise BadRule(f"filter {number}: {error}") from error
-        await self.change_filters(actor, owner, lambda _: filters)
+        await self.change_filters(actor, owner, lambda _: filters, requester)
 
     async def build_filter(self, owner: str, given: MailFilter, folder_id: str) -> Filter:
         """Check a filter that moves messages to this folder, if any, and return it as it is stored."""
@@ -156,17 +161,34 @@ class Rules:
             continues=given.continues,
         )
         if not built.is_simple:
-            await self._migrations.require_upgrade("parts of this filter")
+            await self._common.migrations.require_upgrade("parts of this filter")
         return built
 
     async def change_filters(
-        self, actor: str, owner: str, change: Callable[[list[Filter]], list[Filter]]
+        self,
+        actor: str,
+        owner: str,
+        change: Callable[[list[Filter]], list[Filter]],
+        requester: Requester = None,
     ) -> None:
         """Replace the filters by the result of `change`, which takes new ones from `build_filter`."""
-        await self._change(actor, owner, lambda old: replace(old, filters=change(old.filters)))
+        await self._change(
+            actor, owner, lambda old: replace(old, filters=change(old.filters)), requester
+        )
+
+    async def end_forwarding(self, owner: str) -> int:
+        """Remove all forwarding addresses, also those of filters. Return their number."""
+        if ended := (await self._settings(owner)).forwarding_targets:
+            settings = self._delivery.mailbox(owner).settings
+            await settings.change(lambda old: old.without_targets(old.forwarding_targets))
+        return len(ended)
 
     async def _change(
-        self, actor: str, owner: str, change: Callable[[MailSettings], MailSettings]
+        self,
+        actor: str,
+        owner: str,
+        change: Callable[[MailSettings], MailSettings],
+        requester: Requester,
     ) -> None:
         before = after = frozenset[str]()
 
@@ -182,13 +204,25 @@ class Rules:
                 )
             return new
 
-        await self._delivery.mailbox(owner).settings.change(checked)
+        settings = self._delivery.mailbox(owner).settings
+        await settings.change(checked)
+        if added := after - before:
+            try:
+                await account_for(self._common.table, owner, requester)
+            except PennCloudError:
+                await settings.change(lambda old: old.without_targets(added))
+                raise
         for action, changed in (
             ("forward mail", after - before),
             ("stop forwarding", before - after),
         ):
             if changed:
-                await self._audit.record(actor, action, f"{owner} to {', '.join(sorted(changed))}")
+                await self._common.audit.record(
+                    actor, action, f"{owner} to {', '.join(sorted(changed))}"
+                )
+        for address in sorted(added):
+            title = f"Your mail is forwarded to {address}"
+            await self._common.ways_in.announce(owner, title, "/mail/settings#forwarding")
 
     async def _addresses(self, owner: str, typed: Sequence[str]) -> tuple[str, ...]:
         """Return the addresses in typed lists, each once. A name without a domain is a local address."""
@@ -197,7 +231,7 @@ class Rules:
         except AmbiguousNames as error:
             raise BadRule(str(error)) from error
         # A member could use it to get the group's mail after leaving.
-        if names and not await self._accounts.exists(owner):
+        if names and not await self._common.accounts.exists(owner):
             raise BadRule("the mailbox of a group cannot forward; a group can have outside members")
         if len(set(names)) > MAX_FORWARDS:
             raise BadRule(f"mail can be forwarded to at most {MAX_FORWARDS} addresses")

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
 from attrs import evolve
+from msgspec.structs import replace
 
 from penncloud.services.mail.filters import NO_ACTIONS, Actions, Filter, apply_filters
 from penncloud.services.mail.folders import JUNK
@@ -57,6 +59,17 @@ class MailSettings(msgspec.Struct, frozen=True):
         """Whether `actions_for` forwards every message without a copy."""
         keeps_some = self.forwarding.keep_copy or any(each.folder for each in self.filters)
         return bool(self.forwarding.addresses) and not keeps_some
+
+    def without_targets(self, ended: Collection[str]) -> MailSettings:
+        """Return the settings without some forwarding addresses, and filters that only served them."""
+        filters = []
+        for each in self.filters:
+            kept = tuple(x for x in each.forward_to if x not in ended)
+            if kept or each.folder or each.marks_read or each.stars:
+                filters.append(replace(each, forward_to=kept))
+        kept = tuple(x for x in self.forwarding.addresses if x not in ended)
+        forwarding = AutoForward(kept, self.forwarding.keep_copy or not kept)
+        return replace(self, filters=filters, forwarding=forwarding)
 
     def actions_for(self, summary: Summary) -> Actions:
         """Return what happens to a message for the inbox. One that a filter moves is always kept."""

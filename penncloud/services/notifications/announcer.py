@@ -112,6 +112,9 @@ class Announcer:
             for source in notifications.sources:
                 await source.follow_push(user, has_push=True)
             await self._common.jobs.schedule(PUSH, user)
+        # The mail quotes chat, and can leave the cloud.
+        if account.has_lapsed(self._common.environment.now()):
+            return None
         return None if news.settings.missed_mail == "off" else await self._mail(account, news)
 
     async def _mail(self, account: Account, news: News) -> float | None:

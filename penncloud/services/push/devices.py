@@ -92,9 +92,17 @@ class Devices:
             ]
             return [*others, new][-MAX_DEVICES:]
 
-        await self.all(user)
+        is_new = all(each.id != id_ for each in await self.all(user))
         await self._change(user, add)
         await self._common.notifications.set_has_push(user, True)
+        if is_new:
+            title = f"New device for push messages: {new.name}"
+            await self._common.ways_in.announce(user, title, "/account/push", alerts=False)
+
+    async def delete_ended(self, user: str) -> int:
+        """Delete the devices whose session has ended, and return their number."""
+        stored, _ = await self._read(user)
+        return len({each.id for each in stored} - {each.id for each in await self.all(user)})
 
     async def all(self, user: str) -> list[Device]:
         """Return the devices, the oldest first. Delete those whose session has ended."""

@@ -29,6 +29,9 @@ class PushFeature(Feature):
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {RETRY: self.sender.retry}
 
+    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+        return {"push_devices": await self.devices.delete_ended(user)}
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if devices := await self.devices.listed(owner):
             yield json_file("devices.json", devices)

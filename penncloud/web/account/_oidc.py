@@ -116,7 +116,7 @@ class ProviderPages(LoginSteps):
             return self._login_page(request, "/account", _EXPIRED, 400)
         person, issuer = await self._person(request, visit), self._provider.issuer
         if visit.purpose == "link":
-            account = await self._links.link_own(request.login.name, issuer, person, self._days)
+            account = await self._links.link_own(request.login, issuer, person, self._days)
             await self._begin_session(request, account)
         else:
             linked = await self._links.find(issuer, person.subject)
@@ -158,7 +158,8 @@ class ProviderPages(LoginSteps):
             raise _Refused(403, "Your account is disabled. Please ask an administrator.")
         if account is not None:
             return await self._continue_login(request, account, target)
-        if not self._provider.rules.creates_accounts:
+        was_revoked = await self._links.was_revoked(self._provider.issuer, person.subject)
+        if was_revoked or not self._provider.rules.creates_accounts:
             raise _Refused(
                 403,
                 f"No account is linked to {person.label}. Log in with your password and link it on the"

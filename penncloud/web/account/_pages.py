@@ -21,6 +21,7 @@ from penncloud.web.core.security import local_path
 # Confirmations on the account page.
 _DONE: Final = {
     "password-changed": "Password changed. All other devices have been logged out.",
+    "revoked": "Password changed. All other ways into your account have ended, except second factors.",
     "app-password-deleted": "App password deleted.",
     "linked": "Your account is linked.",
     "logged-out": "Logged out.",
@@ -151,6 +152,7 @@ class AccountPages(LoginSteps):
             issuer=plain_issuer(self._context.config.oidc_issuer),
             problem=problem,
             done=_DONE.get(request.query.text("done", ""), ""),
+            revokes=bool(problem and request.form().text("revoke", "")),
             new_app_password=new_app_password,
             sessions=await self._cloud.sessions.all(name),
             app_passwords=await self._cloud.authenticator.app_passwords.all(name),
@@ -169,8 +171,8 @@ class AccountPages(LoginSteps):
         """Show a new app password. It is not shown again."""
         label = request.form().text("label", "").strip() or "App"
         try:
-            password = await self._cloud.authenticator.app_passwords.create(
-                request.login.name, label
+            password = await self._cloud.ways_in.create_app_password(
+                request.login.name, label, request.login
             )
         except TooManyPasswords as error:
             return await self.account(request, str(error))
@@ -195,7 +197,8 @@ class AccountPages(LoginSteps):
         """Set or remove the recovery address, which gives access to the account. So it needs the password."""
         form, name = request.form(), request.login.name
         typed = form.text("address", "").strip()
-        if await self._verify_password(request, name, form.text("password", "")) is None:
+        account = await self._verify_password(request, name, form.text("password", ""))
+        if account is None:
             return await self.account(request, "The current password is incorrect.")
         try:
             address = parse_address(typed) if typed else None
@@ -208,7 +211,10 @@ class AccountPages(LoginSteps):
                 return await self.account(
                     request, "You cannot read the mail of this account without your password."
                 )
-        await self._cloud.accounts.set_recovery_address(name, str(address or ""))
+        try:
+            await self._cloud.ways_in.set_recovery_address(account, str(address or ""))
+        except AccountChanged as error:
+            return await self.account(request, str(error))
         return see_other(request, "/account?done=recovery")
 
     async def change_password(self, request: WebRequest) -> bytes:
@@ -220,12 +226,13 @@ class AccountPages(LoginSteps):
         account = await self._verify_password(request, login.name, form.text("old", ""))
         if account is None:
             return await self.account(request, "The current password is incorrect.")
+        revokes = bool(form.text("revoke", ""))
         try:
-            account = await self._cloud.accounts.change_password(account, new, client=login.name)
+            account = await self._cloud.revocations.change_password(account, new, revokes=revokes)
         except (AccountChanged, BadPassword) as error:
             return await self.account(request, str(error))
         await self._begin_session(request, account)
-        return see_other(request, "/account?done=password-changed")
+        return see_other(request, f"/account?done={'revoked' if revokes else 'password-changed'}")
 
     async def _sign_up_page(
         self, request: WebRequest, invitation: str, name: str = "", problem: str = ""

@@ -8,7 +8,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
-from penncloud.services.identity.accounts import InvalidLink
+from penncloud.services.identity.accounts import AccountChanged, InvalidLink, ResetLink
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import see_other
@@ -46,7 +46,10 @@ class RecoveryPages(LoginSteps):
         return self._context.page(request, "account/forgot.html", is_sent=True)
 
     async def _send_link(self, name: str, address: str) -> None:
-        token = await self._cloud.accounts.create_reset_token(name)
+        try:
+            token = await self._cloud.accounts.create_reset_token(name, sent_to=address)
+        except AccountChanged:
+            return
         cloud = self._context.config.lb_url.rstrip("/")
         link = f"{cloud}/reset?{urlencode({'name': name, 'token': token})}"
         text = _MAIL.format(name=name, cloud=cloud, link=link)
@@ -55,27 +58,31 @@ class RecoveryPages(LoginSteps):
     async def reset_form(self, request: WebRequest) -> bytes:
         name, token = request.query.text("name", ""), request.query.text("token", "")
         try:
-            await self._cloud.accounts.check_reset_token(name, token)
+            link, _ = await self._cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
             return self.forgot_form(request, str(error))
-        return await self._reset_page(request, name, token)
+        return await self._reset_page(request, link, name, token)
 
     async def reset(self, request: WebRequest) -> bytes:
         """Set a new password with a reset link, and log in."""
         form = request.form()
         name, token, new = form.text("name", ""), form.text("token", ""), form.text("new", "")
         try:
-            await self._cloud.accounts.check_reset_token(name, token)
+            link, _ = await self._cloud.accounts.check_reset_token(name, token)
             if new != form.text("again", ""):
                 raise BadPassword("The passwords don't match.")
             was_invited = await self._is_invited(name)
-            account = await self._cloud.accounts.reset_password(
-                name, token, new, client=client_key(request.client_address)
+            account = await self._cloud.revocations.reset_password(
+                name,
+                token,
+                new,
+                revokes=bool(form.text("revoke", "")),
+                client=client_key(request.client_address),
             )
         except InvalidLink as error:
             return self.forgot_form(request, str(error))
         except BadPassword as error:
-            return await self._reset_page(request, name, token, str(error))
+            return await self._reset_page(request, link, name, token, str(error))
         if was_invited:
             await self._cloud.authenticator.logins.signed_up(
                 name, request.client_address, "sign up by invitation"
@@ -89,13 +96,15 @@ class RecoveryPages(LoginSteps):
         return account is not None and account.is_invited
 
     async def _reset_page(
-        self, request: WebRequest, name: str, token: str, problem: str = ""
+        self, request: WebRequest, link: ResetLink, name: str, token: str, problem: str = ""
     ) -> bytes:
         return self._context.page(
             request,
             "account/reset.html",
             name=name,
             token=token,
+            link=link,
+            revokes=bool(problem and request.form().text("revoke", "")),
             is_invited=await self._is_invited(name),
             problem=problem,
             min_characters=MIN_CHARACTERS,

@@ -43,7 +43,7 @@ class TokenPage(LoginSteps):
             now=context.environment.now(),
             new_token=new_token,
             has_password=account.has_password,
-            provider=self._provider_name if account.link else "",
+            provider=self._provider_name if account.is_linked else "",
             is_confirmed=await self._has_passed_provider(request),
             done="Token revoked." if request.query.text("done", "") else "",
         )
@@ -59,7 +59,12 @@ class TokenPage(LoginSteps):
                 if not await self._verify_password(request, name, form.text("password", "")):
                     return await self.show(request, "The current password is incorrect.", 403)
             token, _ = await self._cloud.api_tokens.create(
-                name, form.text("label", ""), form.all("scope"), days, actor=name
+                name,
+                form.text("label", ""),
+                form.all("scope"),
+                days,
+                actor=name,
+                requester=request.login,
             )
         except TooManyAttempts as error:
             return await self.show(request, wait_text(error), 429)
@@ -74,7 +79,7 @@ class TokenPage(LoginSteps):
         return see_other(request, "/account/tokens?done=revoked")
 
     async def _has_passed_provider(self, request: WebRequest) -> bool:
-        return await self._is_confirmed(request) and bool((await self._own_account(request)).link)
+        return await self._is_confirmed(request) and (await self._own_account(request)).is_linked
 
     def _explain(self, scope: str) -> str:
         """Return what a scope reaches. For other features, that is what their endpoints are about."""

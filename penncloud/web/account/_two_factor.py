@@ -131,8 +131,8 @@ class SettingsPages(LoginSteps):
         form = request.form()
         secret = form.text("secret")
         try:
-            codes = await self._two_factor.set_up_app(
-                request.login.name, secret, form.text("code", "")
+            codes = await self._cloud.ways_in.set_up_app(
+                request.login, secret, form.text("code", "")
             )
         except WrongCode as error:
             return self._app_page(request, secret, str(error))
@@ -155,12 +155,8 @@ class SettingsPages(LoginSteps):
         await self._require_confirmation(request)
         form = request.form()
         try:
-            codes = await self._cloud.passkeys.create(
-                request.login.name,
-                form.text("label", ""),
-                form.text("credential"),
-                _origin(request),
-                request.csrf,
+            codes = await self._cloud.ways_in.create_passkey(
+                request.login, form.text("label", ""), form.text("credential"), _origin(request)
             )
         except InvalidPasskey as error:
             return await self._settings_page(request, problem=str(error))
@@ -173,7 +169,7 @@ class SettingsPages(LoginSteps):
 
     async def create_recovery_codes(self, request: WebRequest) -> bytes:
         await self._require_confirmation(request)
-        codes = await self._two_factor.create_recovery_codes(request.login.name)
+        codes = await self._cloud.ways_in.create_recovery_codes(request.login)
         return self._context.page(request, "account/recovery_codes.html", codes=codes)
 
     async def turn_off(self, request: WebRequest) -> bytes:

@@ -116,7 +116,7 @@ class UserPages(AdminPages):
         return see_other(request, "/admin/add-user?done=revoked")
 
     async def user(
-        self, request: WebRequest, name: str, problem: str = "", link: str = ""
+        self, request: WebRequest, name: str, problem: str = "", link: str = "", **values: str
     ) -> bytes:
         """Show an account. After a problem, its form still has the quota that was entered."""
         name = self._user_name(name)
@@ -136,6 +136,7 @@ class UserPages(AdminPages):
             usage=user.usage,
             chat_bytes=await self._cloud.chat.attachments.used_bytes(name),
             deletion=await self._cloud.deletions.get(name),
+            **values,
         )
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
@@ -152,6 +153,9 @@ class UserPages(AdminPages):
                     await admin.set_groups(actor, name, request.form().all("group"))
                 case "reset-two-factor":
                     await admin.turn_off_two_factor(actor, name)
+                case "revoke":
+                    report = (await admin.revoke(actor, name)).sentences(name)
+                    return await self.user(request, name, done=" ".join(report))
                 case _:
                     raise WebError(404, "There is no page at this address.")
         except BadSize as error:
@@ -162,6 +166,9 @@ class UserPages(AdminPages):
         """Show a link with which a user can choose a new password."""
         name = self._user_name(name)
         link = await self._cloud.user_admin.create_reset_link(
-            request.login.name, name, self._context.config.lb_url
+            request.login.name,
+            name,
+            self._context.config.lb_url,
+            revokes=bool(request.form().text("revoke", "")),
         )
         return await self.user(request, name, link=link)

@@ -12,6 +12,7 @@ from penncloud.services.identity.administration import AlwaysAdministrator, OwnA
 from penncloud.services.identity.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE, ApiToken, NoSuchToken
 from penncloud.services.identity.passwords import MAX_BYTES, MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.identity.revocation import Revoked
 from penncloud.services.leaving.deletions import DeletionRefused
 from penncloud.services.leaving.status import DeletionStatus
 from penncloud.web.core.api import Call, Endpoints
@@ -55,7 +56,10 @@ class UserChange(Body, frozen=True):
 
 
 class NewPassword(Body, frozen=True):
+    """With `revoke`, all other ways into the account end too."""
+
     password: _Password
+    revoke: bool = False
 
 
 class ResetLink(msgspec.Struct):
@@ -126,7 +130,15 @@ async def change_user(call: Call, name: Name, body: UserChange) -> User:
 @api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING)
 async def set_password(call: Call, name: Name, body: NewPassword) -> None:
     """Set the password of a user, and end the user's sessions."""
-    await call.cloud.user_admin.set_password(call.user, call.name(name), body.password)
+    await call.cloud.user_admin.set_password(
+        call.user, call.name(name), body.password, revokes=body.revoke
+    )
+
+
+@api.route("POST", "/users/{name}/revoke", NO_SUCH_USER, _OWN_ACCOUNT, _LEAVING)
+async def revoke_user(call: Call, name: Name) -> Revoked:
+    """End every way into an account except its password and second factor."""
+    return await call.cloud.user_admin.revoke(call.user, call.name(name))
 
 
 @api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING)

@@ -135,7 +135,7 @@ class _WebhookPages(ChatPages):
         access = await self._open(request, name)
         try:
             _, token = await self._cloud.chat.webhooks.create(
-                access, request.form().text("name", ""), actor=access.user
+                access, request.form().text("name", ""), actor=access.user, requester=request.login
             )
         except (BadWebhook, BadChannel, UpgradePending) as error:
             return await self.show(request, name, sentence(error))
@@ -185,7 +185,9 @@ async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
 async def create_webhook(call: Call, name: str, body: NewWebhook) -> CreatedWebhook:
     """Create an address that accepts what Slack's webhooks do. It ends when you leave the channel."""
     access = await open_for(call, name)
-    webhook, token = await call.cloud.chat.webhooks.create(access, body.name, actor=call.user)
+    webhook, token = await call.cloud.chat.webhooks.create(
+        access, body.name, actor=call.user, requester=call.rights.account
+    )
     url = webhook_url(call.context.config.lb_url, token)
     return CreatedWebhook(**msgspec.structs.asdict(webhook), url=url)
 

@@ -31,7 +31,9 @@ class RulePages(SettingsPages):
         typed = "" if form.text("off", "") else form.text("addresses", "")
         keep_copy = bool(form.text("keep_copy", ""))
         try:
-            await self._cloud.mail.rules.set_forwarding(user, user, [typed], keep_copy=keep_copy)
+            await self._cloud.mail.rules.set_forwarding(
+                user, user, [typed], keep_copy=keep_copy, requester=request.login
+            )
         except _REFUSALS as error:
             return await self.show(request, sentence(error), entered=form)
         return to_settings(request, "forwarding")
@@ -77,7 +79,9 @@ class RulePages(SettingsPages):
         self, request: WebRequest, change: Callable[[list[Filter]], list[Filter]]
     ) -> bytes:
         owner = place_of(request).owner
-        await self._cloud.mail.rules.change_filters(request.login.name, owner, change)
+        await self._cloud.mail.rules.change_filters(
+            request.login.name, owner, change, request.login
+        )
         return to_settings(request, "filters")
 
     async def _editor(

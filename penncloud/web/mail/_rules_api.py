@@ -43,7 +43,11 @@ async def set_forwarding(call: Call, body: NewForwarding) -> AutoForward:
     """Forward your new mail, except for junk, or stop that."""
     rules = call.cloud.mail.rules
     return await rules.set_forwarding(
-        call.user, call.user, body.addresses, keep_copy=body.keep_copy
+        call.user,
+        call.user,
+        body.addresses,
+        keep_copy=body.keep_copy,
+        requester=call.rights.account,
     )
 
 
@@ -56,7 +60,7 @@ async def get_filters(call: Call) -> MailFilters:
 @changes_api.route("PUT", "/mail/filters", *_REFUSALS)
 async def set_filters(call: Call, body: MailFilters) -> MailFilters:
     """Replace all your filters."""
-    await call.cloud.mail.rules.set_filters(call.user, call.user, body.filters)
+    await call.cloud.mail.rules.set_filters(call.user, call.user, body.filters, call.rights.account)
     return await get_filters(call)
 
 
@@ -69,7 +73,9 @@ async def get_mailbox_filters(call: Call, owner: Name) -> MailFilters:
 @changes_api.route("PUT", MAILBOX + "/filters", NOT_FOUND[0], READ_ONLY, *_REFUSALS)
 async def set_mailbox_filters(call: Call, owner: Name, body: MailFilters) -> MailFilters:
     """Replace all filters of a mailbox. Those of a group cannot forward."""
-    await call.cloud.mail.rules.set_filters(call.user, await _editable(call, owner), body.filters)
+    await call.cloud.mail.rules.set_filters(
+        call.user, await _editable(call, owner), body.filters, call.rights.account
+    )
     return await get_mailbox_filters(call, owner)
 
 

@@ -44,8 +44,9 @@ class LoginPages:
         authenticator = context.cloud.authenticator
         self._context = context
         self._app_passwords = authenticator.app_passwords
+        self._ways_in = context.cloud.ways_in
         self._logins = AppLogins(
-            context.table, context.environment, authenticator.tokens, authenticator.app_passwords
+            context.table, context.environment, authenticator.tokens, self._ways_in
         )
 
     def mount(self, app: Application) -> None:
@@ -88,7 +89,9 @@ class LoginPages:
 
     async def grant(self, request: WebRequest) -> bytes:
         try:
-            await self._logins.grant(request.form().text("app", ""), request.login.name)
+            await self._logins.grant(
+                request.form().text("app", ""), request.login.name, request.login
+            )
         except (InvalidLogin, TooManyPasswords) as error:
             return self._page(request, problem=str(error))
         return self._page(request, is_connected=True)
@@ -103,7 +106,7 @@ class LoginPages:
         name = request.login.name
         app = app_name(request.getHeader("user-agent") or "")
         try:
-            password = await self._app_passwords.create(name, app)
+            password = await self._ways_in.create_app_password(name, app, request.login)
         except TooManyPasswords as error:
             return self._page(request, problem=str(error))
         server = base_url(request)
@@ -118,7 +121,9 @@ class LoginPages:
             raise WebError(403, "This client already has an app password.")
         app = app_name(request.getHeader("user-agent") or "")
         try:
-            return {"apppassword": await self._app_passwords.create(request.login.name, app)}
+            return {
+                "apppassword": await self._ways_in.create_app_password(name, app, request.login)
+            }
         except TooManyPasswords as error:
             raise WebError(403, str(error)) from error
 
