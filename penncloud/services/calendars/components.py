@@ -43,7 +43,12 @@ class Property(NamedTuple):
     @property
     def text(self) -> str:
         """The value without the escapes of a text."""
-        return _ESCAPE.sub(lambda match: "\n" if match[1] in "nN" else match[1], self.value)
+        if "\\" not in self.value:
+            return self.value
+        # Every second piece is an escaped character. A call for each would take much longer.
+        pieces = _ESCAPE.split(self.value)
+        pieces[1::2] = "".join(pieces[1::2]).lower().replace("n", "\n")
+        return "".join(pieces)
 
     def parameter(self, name: str) -> str:
         """Return the value of a parameter whose name is given in capitals, or ""."""

@@ -27,12 +27,14 @@ _STAMP_NAMES: Final = ("DTSTAMP", "CREATED", "LAST-MODIFIED", "COMPLETED")
 
 def standardize(component: Component) -> None:
     """Change a component without changing its meaning. What cannot be read stays."""
+    start_at = next((at for at, x in enumerate(component.properties) if x.name == "DTSTART"), None)
     for index, line in enumerate(component.properties):
         with suppress(BadCalendarData):
             if line.name in TIME_NAMES + _STAMP_NAMES:
                 component.properties[index] = _times(line)
             elif line.name == "RRULE":
-                component.properties[index] = _rule(line, component.get("DTSTART"))
+                start = None if start_at is None else component.properties[start_at]
+                component.properties[index] = _rule(line, start)
             elif line.parameter("ENCODING").upper() == "QUOTED-PRINTABLE":
                 component.properties[index] = _unquoted(line)
     start, end = component.get("DTSTART"), component.get("DTEND")

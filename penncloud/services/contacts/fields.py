@@ -105,7 +105,7 @@ _Item = TypeVar("_Item", Labelled, PostalAddress)
 
 def fields_of(card: Card) -> Fields:
     name, company, born = card.first("N"), card.first("ORG"), card.first("BDAY")
-    names = [_name_text(each) for each in _escaped_parts(name, 5)]
+    names = [_name_text(each) for each in _escaped_parts(name, 5)[:5]]
     units = [each.strip() for each in (company.parts() if company else ())] or [""]
     nicknames, labels = card.first("NICKNAME"), _custom_labels(card)
 

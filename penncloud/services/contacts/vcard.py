@@ -71,7 +71,8 @@ class Line:
 
     def parts(self, separator: str = ";") -> list[str]:
         """Return the texts of a value that has several."""
-        return [unescape(each) for each in split_value(self.value, separator)]
+        parts = split_value(self.value, separator)
+        return [unescape(each) for each in parts] if "\\" in self.value else parts
 
     def encode(self) -> bytes:
         head = f"{self.group}.{self.name}" if self.group else self.name
@@ -116,16 +117,20 @@ class Card:
 
 def escape(text: str) -> str:
     text = _CONTROL.sub("", with_newlines(text))
-    return re.sub(r"[\\,;]", r"\\\g<0>", text).replace("\n", "\\n")
+    return text.replace("\\", "\\\\").replace(",", "\\,").replace(";", "\\;").replace("\n", "\\n")
 
 
 def unescape(value: str) -> str:
     """Google also escapes colons and quotes. A backslash before anything else is text."""
+    if "\\" not in value:
+        return value
     return _ESCAPE.sub(lambda found: "\n" if found[1] in "nN" else found[1], value)
 
 
 def split_value(value: str, separator: str = ";") -> list[str]:
     """Return the parts of a value, still escaped."""
+    if "\\" not in value:
+        return value.split(separator)
     pattern = rf"(?:\A|{separator})((?:\\.?|[^\\{separator}])*+)"
     # Without the space, an empty first part would take the place of the second.
     first, *others = re.findall(pattern, " " + value)
@@ -211,7 +216,7 @@ def _unfolded(physical: Sequence[bytes]) -> Iterator[tuple[re.Match[bytes], byte
         head = _HEAD.match(pieces[0], 0, _MAX_HEAD_BYTES)
         is_quoted = head is not None and b"QUOTED-PRINTABLE" in head[3].upper()
         is_base64 = head is not None and re.search(rb"(?i)BASE64|ENCODING=B", head[3]) is not None
-        is_agent = pieces[0].upper().rstrip() == b"AGENT:"
+        is_agent = pieces[0].upper().rstrip() == b"AGENT:" and _starts_card(physical, index)
         while index < count:
             following = physical[index]
             if is_agent:
@@ -239,6 +244,11 @@ def _unfolded(physical: Sequence[bytes]) -> Iterator[tuple[re.Match[bytes], byte
             raise BadCard(f"“{whole[:40].decode('ascii', 'replace')}” is not a property")
 
 
+def _starts_card(physical: Sequence[bytes], index: int) -> bool:
+    following = (physical[at] for at in range(index, len(physical)))
+    return next(filter(None, following), b"").upper().startswith(b"BEGIN:")
+
+
 def _starts_property(physical: Sequence[bytes], index: int) -> bool:
     """The parameters, and even the name, can continue in the next line."""
     if re.match(rb"[\w.-]++(?::(?!//)|;\S|;\Z)", physical[index]):
@@ -258,13 +268,17 @@ def _line(head: re.Match[bytes], data: bytes, codec: str, *, is_old: bool) -> tu
     if encoding in ("B", "BASE64"):
         params["ENCODING"], value = ["b"], "".join(value.split())
     elif is_old and name in _TEXTS:
-        # 2.1 escapes only semicolons, and only between components.
-        parts = re.split(r"(?<!\\);", value) if name in _STRUCTURED else [value]
-        value = ";".join(escape(each.replace("\\;", ";").replace("\\,", ",")) for each in parts)
+        value = _from_old_text(value, is_structured=name in _STRUCTURED)
     value = with_escaped_breaks(re.sub(r"\r\n?|\n", r"\\n", value) if is_quoted else value)
     value = _CONTROL.sub("", value)
     line = Line(name, value, params, (head[1] or b"").decode())
     return line, is_quoted or (charset.lower() not in ("", "utf-8") and not data.isascii())
+
+
+def _from_old_text(value: str, *, is_structured: bool) -> str:
+    """Escape a value as 3.0 does. 2.1 escapes only semicolons, and only between components."""
+    texts = [escape(each) for each in value.replace("\\,", ",").split("\\;")]
+    return "\\;".join(each.replace("\\;", ";") if is_structured else each for each in texts)
 
 
 def _decoded(data: bytes, charset: str, codec: str) -> str:

@@ -126,5 +126,5 @@ def authorization(signing_key: bytes, origin: str, contact: str, expires: int) -
 def retry_after_s(header: str, now: float) -> float:
     """Return the seconds of a header Retry-After (RFC 9110, 10.2.3), or 0 if it is invalid."""
     if re.fullmatch(r"[0-9]{1,12}", header.strip()):
-        return float(header)
+        return float(header.strip())
     return max(0.0, (parse_http_date(header) or 0.0) - now)
