@@ -113,6 +113,8 @@ def _restore_and_start(
     # The remaining ports need a certificate, which is among the settings.
     before = shared.read_local(layout).values
     changes = shared.differences({}, setup.cloud.values) | ports
+    if setup != SavedSetup():  # The saved cloud may lack this key, which the first start has set.
+        changes.setdefault("smtp.trusted_networks", None)
     shared.begin_trial(layout, changes, setup.cloud.paths)
     # With the earlier values as the agreed ones, the next start gives the changes to the coordinators.
     shared.agree(layout, before)

@@ -69,6 +69,7 @@ from penncloud.platform.config import (
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.networks import LOOPBACK
 from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
@@ -80,7 +81,7 @@ from penncloud.store.table import Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
-_FIRST_ADMIN_KEYS: Final = ("admin_name", "admin_password")
+_FIRST_START_KEYS: Final = ("admin_name", "admin_password", "trusted_networks")
 # The options that are checked only by starting. Each depends on the others.
 _ADDRESS_OPTIONS: Final = ("host", "advertise", "tls")
 _POLL_S: Final = 0.2
@@ -188,6 +189,8 @@ class LocalCluster:
         undo_trial(layout)
         present = read_topology(layout)
         self._is_new = present is None
+        if self._is_new:  # Other clouds may have machines of a release without this key.
+            settings = [Setting("smtp", "trusted_networks", list(LOOPBACK)), *settings]
         if present is not None and not present.is_alone:
             present, settings = _with_given_coordinators(present, settings)
         changes = {each.key: each.value for each in settings if each.section == "store"}
@@ -319,11 +322,12 @@ class LocalCluster:
         """Undo the settings of this start, because a value that a server refuses would fail each later one.
 
         The servers and their ports, the store and the first administrator stay: they may have data by now.
+        So do the trusted networks of a new cloud, because no later start sets them.
         """
         kept = [
             each
             for each in self._settings
-            if each.section == "store" or (self._is_new and each.key in _FIRST_ADMIN_KEYS)
+            if each.section == "store" or (self._is_new and each.key in _FIRST_START_KEYS)
         ]
         topology = self.agent.topology
         before = {key: getattr(self._previous_topology, key) for key in _ADDRESS_OPTIONS}

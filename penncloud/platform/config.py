@@ -15,6 +15,7 @@ import msgspec
 
 from penncloud.platform.addresses import internal_host
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.networks import PRIVATE, Networks
 from penncloud.platform.old_keys import check_secret_file, replace_old_keys
 from penncloud.platform.patterns import explained, in_words
 from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size
@@ -193,6 +194,8 @@ class Smtp(Role, frozen=True, kw_only=True):
     smart_host_user: str = ""
     smart_host_password: str = ""
     address_literals: bool = False
+    # The default is for clouds of earlier releases. A new cloud gets the key with a safe value.
+    trusted_networks: list[str] = msgspec.field(default_factory=lambda: [PRIVATE])
     private_mx_networks: list[str] = msgspec.field(default_factory=list)
     relay_tls: Literal["opportunistic", "off"] = "opportunistic"
     mta_sts_ignored: list[str] = msgspec.field(default_factory=list)
@@ -341,6 +344,11 @@ def _check_meaning(key: str, value: Any) -> str:
             return f"{key} must not be negative"
         if isinstance(each, int) and each > _MAX_PORT and key.endswith("port"):
             return f"{key} must be at most {_MAX_PORT}"
+    if key == "trusted_networks":
+        try:
+            Networks.parse(value, key)
+        except ConfigurationError as error:
+            return str(error)
     if key in ("smart_host", "resolver") and value:
         try:
             parse_address(value)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncIterator, Mapping, Sequence
 from email.utils import formatdate
-from typing import Literal
 
 from attrs import define
+from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
@@ -18,18 +18,23 @@ from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.compose import headers as compose_headers
 from penncloud.services.mail.destinations import Author
 from penncloud.services.mail.forwarding import Origin
-from penncloud.services.mail.headers import parse_headers
+from penncloud.services.mail.headers import parse_headers, select_fields
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Item, Recipient
+from penncloud.services.mail.srs import forwarders_in
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.smtp.commands import Refusal
+from penncloud.smtp.forward_failures import Action, ForwardFailures
 
 # A notification contains at most this much of the original's header section.
 _ORIGINAL_BYTES = 32 * 1024
 
-Action = Literal["failed", "delayed"]
+# What senders elsewhere get back of it. Other fields can name the addresses that a message has passed.
+_AUTHOR_FIELDS = frozenset({"from", "to", "cc", "subject", "date", "message-id"})
+# Stands for the forwarder if a return address does not name it.
+_UNKNOWN_FORWARDER = "undisclosed-recipient"
 
 _SUBJECTS: dict[Action, str] = {
     "failed": "Undelivered mail returned to sender",
@@ -59,15 +64,37 @@ class StatusNotifier:
 
     log = Logger()
 
+    @property
+    def _forward_failures(self) -> ForwardFailures:
+        return ForwardFailures(self._environment, self._local_delivery, self._outbox)
+
     async def notify(self, item: Item, recipients: Sequence[Recipient], action: Action) -> None:
-        """Notify the author about these recipients. A repeated call has no effect."""
+        """Notify the author or the forwarder about these recipients. A repeated call has no effect."""
         if not item.sender or not item.user:
             self.log.info("{id} {action}: no sender to notify", id=item.id, action=action)
             return
         if item.forward is None:
             await self._notify_user(item, recipients, action)
-        else:
-            await self._notify_sender(item, recipients, action)
+            return
+        via = item.forward.via
+        await self._forward_failures.report(item, item.forward, recipients, action)
+        # A user who keeps no copy may never look into the mailbox.
+        if not item.forward.has_copy and item.sender != via[-1]:
+            # With this id, the sender gets one notification for all domains.
+            whole = replace(item, id=item.message_id)
+            await self._notify_sender(whole, [_forwarder(via[0], action)], action)
+
+    async def take_bounce(self, bounce: NewEntry, return_address: Address, sender: str) -> None:
+        """Handle mail to the return address of a message of `sender` that we have forwarded.
+
+        The sender gets nothing of it: even the fields that it quotes can be those of the next server.
+        """
+        names = forwarders_in(return_address.local) or [_UNKNOWN_FORWARDER]
+        via = [f"{each}@{self._local_delivery.domain}" for each in names]
+        if await self._forward_failures.take_bounce(via[-1], bounce):
+            now, recipients = self._environment.now(), [_forwarder(via[0], "failed")]
+            item = Item(f"{bounce.token} {sender}", "", "", sender, recipients, now, now)
+            await self._notify_sender(item, recipients, "failed")
 
     async def refuse(self, received: NewEntry, refusals: Mapping[Address, Refusal]) -> None:
         """Tell the sender of a received message that some recipients do not take it, like `notify`."""
@@ -88,7 +115,12 @@ class StatusNotifier:
             return
 
         async def content() -> AsyncIterator[bytes]:
-            yield await self._report(item, recipients, action, self._environment.entropy(16).hex())
+            original = select_fields(
+                await self._original_headers(item), _AUTHOR_FIELDS, excluded=False
+            )
+            yield self._report(
+                item, recipients, action, original, self._environment.entropy(16).hex()
+            )
 
         await self._outbox.send_notice(sender, content(), _token(item, recipients, action))
 
@@ -97,30 +129,37 @@ class StatusNotifier:
     ) -> None:
         writer = await self._local_delivery.bodies.open()
         message_id = writer.message_id
-        raw = await self._report(item, recipients, action, message_id)
+        raw = self._report(item, recipients, action, await self._original_headers(item), message_id)
         author = item.group or item.user
         references = [mailbox_reference("inbox", author)]
         await writer.write(raw)
         await writer.finish(references)
         summary = await self._environment.run_in_thread(summarize, raw, len(raw))
         entry = NewEntry(_token(item, recipients, action), message_id, summary, return_path="")
+        origin = Origin(Author(), is_own=True, daily_limit=self._outbox.max_recipients_per_day)
         try:
-            await self._outbox.forwarding.deliver([author], entry, Origin(Author(), is_own=True))
+            await self._outbox.forwarding.deliver([author], entry, origin)
         except RecipientsLeft:
             self.log.info("{id} {action}: the sender has left", id=item.id, action=action)
             await self._local_delivery.bodies.release(message_id, references[0])
         await writer.settle()
 
-    async def _report(
-        self, item: Item, recipients: Sequence[Recipient], action: Action, message_id: str
+    def _report(
+        self,
+        item: Item,
+        recipients: Sequence[Recipient],
+        action: Action,
+        original: bytes,
+        message_id: str,
     ) -> bytes:
-        original = await self._original_headers(item)
         message = self._outgoing_message(item, action, original, message_id)
         return _compose(
             message, item, recipients, action, original=original, hostname=self._hostname
         )
 
     async def _original_headers(self, item: Item) -> bytes:
+        if not item.message_id:
+            return b""
         try:
             head = await self._local_delivery.bodies.read_all(item.message_id, HEAD_BYTES)
         except NoSuchMessage:
@@ -145,6 +184,13 @@ class StatusNotifier:
             references=tuple(references),
             extra=(("Auto-Submitted", "auto-replied"),),
         )
+
+
+def _forwarder(address: str, action: Action) -> Recipient:
+    """Return what a sender learns of a forward: not its target, nor the next server or its reply."""
+    code, status = (550, "5.4.0") if action == "failed" else (451, "4.4.0")
+    text = "This address forwards its mail, and the message has not reached every destination"
+    return Recipient(address, status, f"{code} {text}")
 
 
 def _token(item: Item, recipients: Sequence[Recipient], action: Action) -> str:

@@ -34,6 +34,7 @@ from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.srs import is_rewritten
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.smtp.admission import admit, mailbox_full
+from penncloud.smtp.client_trust import ClientKind, ClientTrust
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamVerdict
@@ -90,6 +91,7 @@ class InboundDelivery:
         self.rspamd = rspamd
         self.environment = environment
         self.local_delivery = local_delivery
+        self.trust = ClientTrust(environment.now)
         self.notifier = StatusNotifier(environment, local_delivery, outbox, hostname)
         self.confirmed = ConfirmedDeliveries(environment, local_delivery)
 
@@ -157,6 +159,7 @@ class IncomingMessage:
         self.size_bytes = 0
         self._delivery = delivery
         self._envelope = envelope
+        self._client_kind = delivery.trust.classify(envelope.client)
         self._writer = writer
         self._headers = headers
         # The beginning of the message, for its summary and for the spam filter.
@@ -184,12 +187,13 @@ class IncomingMessage:
         await self._store(data)
 
     def _begin_sender_check(self) -> None:
-        """Check the sender, unless a server in the private network has forwarded the message.
+        """Check the sender, unless the client is in a trusted network.
 
         A group that accepts mail only from members always needs the check.
         """
         destinations = self._envelope.recipients.values()
-        if is_public(self._envelope.client) or any(each.closed_groups for each in destinations):
+        is_trusted = self._client_kind is ClientKind.TRUSTED
+        if not is_trusted or any(each.closed_groups for each in destinations):
             delivery = self._delivery
             self._sender_check = SenderCheck(
                 delivery.environment,
@@ -269,9 +273,11 @@ class IncomingMessage:
             may_forward=may_forward,
         )
         self._owners = owners = owners_of(accepted.values())
-        lists = {str(each): to.outside for each, to in accepted.items() if to.outside}
+        outside = {each: to.outside for each, to in accepted.items() if to.outside}
+        returns = {each: to[0] for each, to in outside.items() if is_rewritten(each.local)}
+        lists = {str(each): to for each, to in outside.items() if each not in returns}
         # Keeps the body for what belongs to no mailbox. There is never an item with this id.
-        held = [queue_reference(submission_id("held", self.id))] if lists or refused else []
+        held = [queue_reference(submission_id("held", self.id))] if outside or refused else []
         # An error in one of the following writes does not mean that nothing was stored.
         self._may_be_delivered = True
         await self._writer.finish(
@@ -284,6 +290,8 @@ class IncomingMessage:
             )
         else:
             vacations = await local_delivery.deliver(owners, new_entry, JUNK if is_junk else INBOX)
+        for address, sender in returns.items():
+            await delivery.notifier.take_bounce(new_entry, address, sender)
         if refused:
             await delivery.notifier.refuse(new_entry, refused)
         for each in held:
@@ -294,14 +302,13 @@ class IncomingMessage:
         if self._sender_check is None:
             return SenderVerdict(b"")
         envelope = self._envelope
+        client = None if self._client_kind is ClientKind.HIDDEN else envelope.client
         try:
-            verdict = await self._sender_check.finish(
-                envelope.client, envelope.sender, envelope.helo
-            )
+            verdict = await self._sender_check.finish(client, envelope.sender, envelope.helo)
         except Exception:  # noqa: BLE001 - an error in a check must not prevent the delivery
             _log.failure("{id}: cannot check the sender", id=self.id)
             return SenderVerdict(b"")
-        if is_public(envelope.client):
+        if self._client_kind is not ClientKind.TRUSTED:
             return verdict
         return SenderVerdict(b"", author=verdict.author, is_undecided=verdict.is_undecided)
 
@@ -358,7 +365,7 @@ class IncomingMessage:
             author=verdict.author,
             evidence=Evidence(
                 head,
-                is_unproven=bool(verdict.field) and not (verdict.author or verdict.is_undecided),
+                is_unproven=verdict.is_unproven,
                 failed_check=verdict.failed_check,
             ),
         )

@@ -199,7 +199,9 @@ class QueueRunner:
 
     async def _send(self, claimed: Claimed, lease: _LeaseRenewal) -> None:
         item = claimed.item
-        replies = await self._attempt(claimed)
+        if not item.is_deleted:
+            item = await self._outbox.forwarding.count_waiting(item)
+        replies = await self._attempt(claimed, item)
         now = self._environment.now()
         age_s = now - item.created
         failed: list[Recipient] = []
@@ -252,15 +254,17 @@ class QueueRunner:
         jitter = self._environment.random.uniform(0.9, 1.1)
         return pauses_s[min(attempts, len(pauses_s) - 1)] * jitter
 
-    async def _attempt(self, claimed: Claimed) -> dict[str, Reply]:
+    async def _attempt(self, claimed: Claimed, item: Item) -> dict[str, Reply]:
         """Send the message once. Return a reply for each recipient, also after unexpected errors."""
-        item = claimed.item
         recipients = [recipient.address for recipient in item.recipients]
         if item.is_deleted:
             reply = Reply(554, "5.7.1", "An administrator deleted the message")
             if item.has_left:
                 reply = Reply(550, "5.1.1", "The account has been deleted")
             return dict.fromkeys(recipients, reply)
+        if item.forward and item.forward.charge:
+            text = f"{item.forward.charge.user} has reached the daily limit of recipients"
+            return dict.fromkeys(recipients, Reply(451, "4.5.3", text))
         try:
             await self._bodies.find(item.message_id)
             content = OutgoingContent(

@@ -1,4 +1,8 @@
-"""Checks whether the sender of a received message is genuine, with SPF, DKIM and DMARC."""
+"""Checks whether the sender of a received message is genuine, with SPF, DKIM and DMARC.
+
+If a gateway hides the client's address, SPF proves nothing. A message then fails DMARC only if it would fail
+from every address. Our own mail servers do not count, because they sign what our users write.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +40,9 @@ MAX_SIGNATURES: Final = 6
 # Time for each of the checks, which run concurrently. SPF needs at least this much (RFC 7208, 4.6.4).
 TIMEOUT_S: Final = 20.0
 
+# The result of a check that depends on the hidden address of the client.
+_HIDDEN: Final = 'none reason="client address is hidden"'
+
 _T = TypeVar("_T")
 
 
@@ -50,7 +57,8 @@ class SenderVerdict:
     `author` is the address in From if the message passes DMARC, or would pass it if the domain had a record.
     `is_undecided`: there is none only because a lookup has failed. `imitates_us`: there is none, although
     From is in or near a local domain. `sender_spf` is the result for the envelope, or None without a sender.
-    `fails_dmarc` is true also if the domain requests nothing for such messages.
+    `fails_dmarc` is true also if the domain requests nothing for such messages. `needs_address`: there is no
+    author, but SPF might prove one if the address of the client were not hidden.
     """
 
     field: bytes
@@ -61,6 +69,12 @@ class SenderVerdict:
     imitates_us: bool = False
     sender_spf: spf.Result | None = None
     fails_dmarc: bool = False
+    needs_address: bool = False
+
+    @property
+    def is_unproven(self) -> bool:
+        """Whether all checks were possible, and none confirms the address in From."""
+        return bool(self.field) and not (self.author or self.is_undecided or self.needs_address)
 
     @property
     def failed_check(self) -> str:
@@ -88,9 +102,11 @@ class _SpfResult:
     result: spf.Result
     domain: str
     source: str  # "mailfrom" or "helo"
+    is_hidden: bool = False
+    could_pass: bool = False  # from the hidden address
 
     def __str__(self) -> str:
-        text = f"spf={self.result}"
+        text = f"spf={_HIDDEN if self.is_hidden else self.result}"
         return f"{text} smtp.{self.source}={self.domain}" if self.domain else text
 
 
@@ -156,8 +172,11 @@ class SenderCheck:
         for body_hash in self._hashes.values():
             body_hash.feed(body)
 
-    async def finish(self, client: str, sender: Address | None, helo: str) -> SenderVerdict:
-        """Run all checks for a message from the IP address `client`. Failed lookups are results, too."""
+    async def finish(self, client: str | None, sender: Address | None, helo: str) -> SenderVerdict:
+        """Run all checks for a message from the IP address `client`, which is None if it is hidden.
+
+        Failed lookups are results, too.
+        """
         authors = _authors(self._fields)
         from_domain = _domain_of(authors[0]) if len(authors) == 1 else ""
         checking_spf = _start(self._check_spf(client, sender, helo))
@@ -187,6 +206,7 @@ class SenderCheck:
             imitates_us=is_near and proof != "pass",
             sender_spf=spf_result.result if sender else None,
             fails_dmarc=result == "fail",
+            needs_address=proof == _HIDDEN,
         )
 
     def _format_field(self, *results: object) -> bytes:
@@ -203,17 +223,29 @@ class SenderCheck:
             return self._environment.random.uniform(0, 100) < policy.percent
         return policy.request == "reject"
 
-    async def _check_spf(self, client: str, sender: Address | None, helo: str) -> _SpfResult:
+    async def _check_spf(self, client: str | None, sender: Address | None, helo: str) -> _SpfResult:
         domain = _valid_domain(helo if sender is None else sender.domain)
         source = "helo" if sender is None else "mailfrom"
         if not domain:
             return _SpfResult("none", "", source)
+        if client is None:
+            could_pass = await self._could_pass_spf(domain)
+            return _SpfResult("none", domain, source, is_hidden=True, could_pass=could_pass)
         local = "postmaster" if sender is None else sender.local
         check = spf.check_sender(self._dns, client, f"{local}@{domain}", helo)
         try:
             return _SpfResult(await self._limit_time(check), domain, source)
         except TimeoutError:
             return _SpfResult("temperror", domain, source)
+
+    async def _could_pass_spf(self, domain: str) -> bool:
+        is_local = domain in map(_valid_domain, self._local_domains)
+        if not is_local and domain == _valid_domain(self._hostname):
+            return False  # The record of this name permits our own server.
+        try:
+            return await self._limit_time(spf.permits_any(self._dns, domain, besides_mx=is_local))
+        except TimeoutError:
+            return True
 
     async def _look_up_policy(self, domain: str) -> _PolicyLookup:
         if not domain:
@@ -242,12 +274,12 @@ class SenderCheck:
         if policy is None:
             return "none"
         identifiers: list[tuple[str, str, bool]] = [
-            (sender.result, sender.domain, policy.is_spf_strict),
+            (_HIDDEN if sender.could_pass else sender.result, sender.domain, policy.is_spf_strict),
             *((e.result, e.signature.domain, policy.is_dkim_strict) for e in dkim if e.signature),
         ]
 
         async def align(result: str, other: str, is_strict: bool) -> str:
-            if result not in ("pass", "temperror"):
+            if result not in ("pass", "temperror", _HIDDEN):
                 return "fail"
             if lookup.is_assumed:  # Without records, DNS tells no organizational domain.
                 return result if dmarc.is_related(domain, other) else "fail"
@@ -258,7 +290,7 @@ class SenderCheck:
                 return "temperror"
 
         results = await gather(align(*each) for each in identifiers)
-        return next((each for each in ("pass", "temperror") if each in results), "fail")
+        return next((each for each in ("pass", "temperror", _HIDDEN) if each in results), "fail")
 
     async def _check_dkim(self) -> list[_DkimResult]:
         digests = {name: body_hash.finish() for name, body_hash in self._hashes.items()}

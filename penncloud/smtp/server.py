@@ -96,8 +96,10 @@ class SmtpServer(SMTPFactory):
         Gauge("penncloud_smtp_sessions", "Open connections.", registry=registry).set_function(
             lambda: len(self.sessions)
         )
+        registry.register(delivery.trust)
 
     def configure(self, config: Smtp) -> None:
+        self.delivery.trust.configure(config)
         self.config = config
         self.connections.limit = config.max_connections
         self.connections.limit_per_client = config.max_connections_per_client

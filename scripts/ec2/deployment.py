@@ -11,6 +11,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.networks import LOOPBACK
 from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2 import machine_files
 from scripts.ec2.cloud import Cloud, Instance
@@ -62,8 +63,12 @@ class Deployment:
         """Install and start PennCloud on all machines. Return its URL."""
         instances = self._running_instances()
         authority = CertificateAuthority(self.secrets / "authority", time.time)
+        # Clusters that an earlier release has created lack this file, and keep the default of the key.
+        networks = self.secrets / "trusted-networks"
         if not authority.exists:
             authority.init()
+            networks.write_text("\n".join(LOOPBACK))
+        trusted = networks.read_text().split() if networks.exists() else None
         issued = self.secrets / "issued"
         authority.publish(issued)
         for machine in self.machines:
@@ -73,7 +78,12 @@ class Deployment:
         for machine in self.machines:
             instance = instances[machine.name]
             configuration = machine_files.configuration(
-                self.description, machine, self.machines, instances, admin_password
+                self.description,
+                machine,
+                self.machines,
+                instances,
+                admin_password,
+                trusted_networks=trusted,
             )
             paths = machine_files.certificates(authority, issued, machine, instance, balancers)
             files = {f"{machine_files.TLS}/{path.name}": path.read_bytes() for path in paths}

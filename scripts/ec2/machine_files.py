@@ -33,6 +33,8 @@ def configuration(
     machines: Sequence[Machine],
     instances: Mapping[str, Instance],
     admin_password: str,
+    *,
+    trusted_networks: Sequence[str] | None = None,
 ) -> str:
     """Return penncloud.toml for `machine`. All `instances` (by name) must have addresses."""
     instance = instances[machine.name]
@@ -53,6 +55,8 @@ def configuration(
         document[role] = _role_section(description, role, machine, machines, instances)
     if "http" in document:
         document["http"]["admin_password"] = admin_password
+    if "smtp" in document and trusted_networks is not None:
+        document["smtp"]["trusted_networks"] = list(trusted_networks)
     document["agent"] = {
         "id": machine.node_id("agent"),
         "host": "0.0.0.0",

@@ -352,6 +352,18 @@ class DeployTests(Ec2TestCase):
         self.deployment.deploy(self.wheel, "correct horse")
         self.assertEqual(self.connection.files[self.public("cloud-1")], first)
 
+    def test_only_a_new_cluster_gets_trusted_networks(self) -> None:
+        """One of an earlier release has an authority, but no file with the networks."""
+
+        def is_written(text: bytes) -> bool:
+            return any(text in x for each in self.connection.files.values() for x in each.values())
+
+        self.deploy()
+        self.assertTrue(is_written(b'trusted_networks = ["127.0.0.0/8", "::1"]'))
+        (self.deployment.secrets / "trusted-networks").unlink()
+        self.deployment.deploy(self.wheel, "correct horse")
+        self.assertFalse(is_written(b"trusted_networks"))
+
     def test_never_healthy(self) -> None:
         """The error names the servers that are not running."""
         self.deployment.launch()

@@ -10,6 +10,7 @@ import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import SECTIONS, read_file, section
+from penncloud.platform.networks import LOOPBACK
 
 EXAMPLE = Path(__file__).parent.parent.parent / "etc" / "penncloud.example.toml"
 
@@ -20,13 +21,14 @@ class ExampleTests(SynchronousTestCase):
         self.assertEqual(list(tomllib.loads(EXAMPLE.read_text())), list(SECTIONS))
 
     def test_every_key_with_its_default(self) -> None:
-        """Each section has exactly the struct's keys, and their values are the defaults."""
+        """Each section has exactly the struct's keys, and their values are those of a new cloud."""
         document = tomllib.loads(EXAMPLE.read_text())
         for name, kind in SECTIONS.items():
             keys = {field.name for field in msgspec.structs.fields(kind)}
             keys -= {"store"}  # a section of its own
             self.assertEqual(set(document[name]), keys, name)
-            self.assertEqual(section(kind, document[name], name), kind(), name)
+            written = {"trusted_networks": list(LOOPBACK)} if name == "smtp" else {}
+            self.assertEqual(section(kind, document[name], name), kind(**written), name)
 
     def test_is_accepted(self) -> None:
         """Every role accepts the unchanged example file."""

@@ -320,8 +320,9 @@ class BounceTests(ForwardingCase):
         await self.receive("bob")
         _, (sender, recipients, report) = await self.sent()
         self.assertEqual((sender, recipients), ("", ["ann@x.org"]))
-        self.assertIn(b"Final-Recipient: rfc822; bob@far.org\r\nAction: failed", report)
-        self.assertEqual(self.world.rows(b"message/"), [])
+        self.assertIn(b"Final-Recipient: rfc822; bob@penncloud\r\nAction: failed", report)
+        kept = sorted(f"message/{each.entry.id}".encode() for each in self.inbox("bob"))
+        self.assertEqual(self.world.rows(b"message/"), kept)
 
     async def test_refusal_goes_to_a_local_author(self):
         self.relay.replies["bob@far.org"] = UNKNOWN

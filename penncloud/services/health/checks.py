@@ -119,6 +119,7 @@ class Checks:
             Check("password", "the default password", self._check_password, 0, _HOUR_S),
             Check(JOBS, "jobs", self._check_jobs, 5, 2 * _HOUR_S),
             Check("queue", "the mail queue", self._check_queue, 5, _HOUR_S),
+            Check("trust", "incoming mail", self._check_trust, _REPORTS_KEPT_S),
             Check("dns", "DNS records", self._check_dns, 60, _HOUR_S),
             Check("rspamd", "rspamd", self._check_rspamd, 30, _HOUR_S / 2),
             Check("oidc", "the provider of logins", self._check_provider, 300, 6 * _HOUR_S),
@@ -265,6 +266,13 @@ class Checks:
         return Result(
             [mail_findings.check_queue(items[:MAX_CHECKED], self._now(), has_more=has_more)]
         )
+
+    async def _check_trust(self) -> Result:
+        nodes, reports = await self.reports()
+        answers = {each.id: each for each in reports.values() if not each.error}
+        findings = mail_findings.check_trust(list(answers.values()), self._now())
+        is_known = findings or all(node.id in answers for node in nodes if node.role == "smtp")
+        return Result(findings, () if is_known else [mail_findings.INCOMING])
 
     async def _check_provider(self) -> Result:
         return Result(await data_findings.check_provider(self._common, self._http or Http()))

@@ -1,4 +1,4 @@
-"""Findings about the queue of outgoing mail, the DNS records for mail, and rspamd."""
+"""Findings about the queue of outgoing mail, the checks of senders, the DNS records for mail, and rspamd."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from twisted.internet.protocol import Protocol
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.services.base.findings import Finding
+from penncloud.services.health.reports import ServerReport
 from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.services.mail.queue import Item
 
@@ -20,6 +21,10 @@ QUEUE_WARN_S: Final = 4 * 3600.0
 # A running mail server takes a message as soon as it is due.
 _OVERDUE_S: Final = 900.0
 _CONNECT_TIMEOUT_S: Final = 5.0
+# A message from a hidden address is reported for this long.
+HIDDEN_WARN_S: Final = 7 * 86_400.0
+INCOMING: Final = "incoming mail"
+_PRIVATE_CLIENT: Final = "penncloud_smtp_private_client_seconds"
 _QUEUE: Final = "mail queue"
 _QUEUE_PAGE: Final = "/admin/mail-queue"
 
@@ -49,6 +54,30 @@ def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Findin
         )
         return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
     return Finding("ok", _QUEUE, f"{counted(oldest)} waiting" if oldest else "empty")
+
+
+def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
+    """Tell of mail that is not checked, or only in part, because it comes from private addresses."""
+    recent = (each for each in reports if each.highest(_PRIVATE_CLIENT) > now - HIDDEN_WARN_S)
+    addresses = {each.info(_PRIVATE_CLIENT).get("address", "") for each in recent}
+    clients = ", ".join(sorted(addresses - {""}))
+    if any(each.highest("penncloud_smtp_trusts_private_networks") for each in reports):
+        text = "is not checked for forged senders if it comes from any private address"
+        if clients:
+            text += f", as it has from {clients}"
+        advice = (
+            "when all machines are upgraded, name only your own servers in `trusted_networks` in [smtp]:"
+            " `penncloud settings --set smtp.trusted_networks=127.0.0.0/8,::1`"
+        )
+        return [Finding("warn", INCOMING, text, advice, "trusted-networks")]
+    if not clients:
+        return []
+    text = f"has come from {clients}, which hides the addresses of senders: DKIM is checked, but not SPF"
+    advice = (
+        "let the NAT or the container's network pass on the addresses of clients; if it is your own device,"
+        " or a mail server that checks senders, add it to `trusted_networks` in [smtp]"
+    )
+    return [Finding("warn", INCOMING, text, advice, "hidden-addresses")]
 
 
 def check_encryption(smtp: Smtp) -> list[Finding]:

@@ -9,6 +9,9 @@ end: a message is not passed to a mailbox that is just forwarding it, and not fo
 of its fields Delivered-To (RFC 9228), which are added when it leaves.
 
 The mailbox of a user who is disabled or gone forwards nothing, also if the message was accepted before.
+
+The outside targets of mail that was written here count towards the daily limit of its author. Beyond it,
+they wait in the queue. Mail from other servers does not count, or strangers could use up a user's limit.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from typing import Final
 from urllib.parse import quote
 
 from attrs import define, field, frozen
+from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import Address, BadAddress, comparable, parse_address
@@ -27,8 +31,10 @@ from penncloud.services.mail.destinations import Author
 from penncloud.services.mail.filters import Actions
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.mailbox_storage import MailboxClosed
 from penncloud.services.mail.queue import (
     AlreadyQueued,
+    Charge,
     Forward,
     Item,
     Queue,
@@ -36,6 +42,7 @@ from penncloud.services.mail.queue import (
     queue_reference,
     submission_id,
 )
+from penncloud.services.mail.sending_limits import TooManyToday
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.summary import Summary
 from penncloud.services.mail.tombstones import MessageExpired
@@ -50,10 +57,16 @@ _CONCURRENT_WRITES: Final = 16
 
 @frozen
 class Origin:
-    """Where a message comes from. `is_own`: it was written in this cloud, so it is signed when it leaves."""
+    """Where a message comes from. `is_own`: it was written in this cloud, so it is signed when it leaves.
+
+    `daily_limit` applies to its outside targets (0: none). `counted` of them are free, because they stand for
+    local recipients that have been counted.
+    """
 
     author: Author
     is_own: bool = False
+    daily_limit: int = 0
+    counted: int = 1
 
 
 def is_looping(summary: Summary, address: str) -> bool:
@@ -98,6 +111,24 @@ class Forwarding:
             raise RecipientsLeft(left)
         return journey.vacations
 
+    async def count_waiting(self, item: Item) -> Item:
+        """Return an item without its charge if the daily limit has room for that, or else unchanged."""
+        forward = item.forward
+        if forward and forward.charge and await _count(self._delivery, forward.charge):
+            return replace(item, forward=replace(forward, charge=None))
+        return item
+
+
+async def _count(delivery: LocalDelivery, charge: Charge) -> bool:
+    """Return False if the limit has no room."""
+    try:
+        await delivery.mailbox(charge.user).limits.count_recipients(charge.count, charge.limit)
+    except TooManyToday:
+        return False
+    except MailboxClosed:
+        pass  # The author has left, but the message is still sent.
+    return True
+
 
 @define
 class _Journey:
@@ -113,6 +144,7 @@ class _Journey:
     _owners: dict[str, bool] = field(factory=dict, init=False)
     _lists: dict[str, bool] = field(factory=dict, init=False)
     _outside: set[str] = field(factory=set, init=False)
+    _queued: int = field(default=0, init=False)  # outside targets
     # Mailboxes that have a reference to the body, and still have to forward the message.
     _forwarders: dict[str, Actions] = field(factory=dict, init=False)
 
@@ -134,8 +166,8 @@ class _Journey:
         if actions is not None:
             self._owners[owner] = False
             address, held = f"{owner}@{self._delivery.domain}", mailbox_reference("inbox", owner)
-            is_passed = await self._delivery.is_enabled(owner) and await self._pass_on(
-                address, actions.forward_to, path, held
+            is_passed = await self._delivery.can_forward(owner) and await self._pass_on(
+                address, actions.forward_to, path, held, owner=owner, has_copy=actions.keeps_copy
             )
             # If a message has no sender, nobody could be told that the next server has refused it.
             if actions.keeps_copy or not is_passed or not self._entry.return_path:
@@ -162,7 +194,7 @@ class _Journey:
         key = comparable(address)
         if key not in self._lists:
             self._lists[key] = False
-            self._lists[key] = await self._pass_on(address, outside, path, held, kind="list")
+            self._lists[key] = await self._pass_on(address, outside, path, held)
         return self._lists[key]
 
     async def _pass_on(
@@ -171,9 +203,11 @@ class _Journey:
         targets: Sequence[str],
         path: Sequence[str],
         held: str,
-        kind: str = "mailbox",
+        *,
+        owner: str = "",
+        has_copy: bool = False,
     ) -> bool:
-        """Forward the message from an address to its targets. Return whether all of them get it."""
+        """Forward the message for the mailbox of `owner`, or for a list. Return whether all get it now."""
         if len(path) == MAX_CHAIN or is_looping(self._entry.summary, address):
             return False
         path = (*path, _trace(address))
@@ -185,9 +219,11 @@ class _Journey:
             elif (key := comparable(str(target))) not in self._outside:
                 self._outside.add(key)
                 by_domain.setdefault(target.domain, []).append(Recipient(str(target)))
+        is_sent = True
         if by_domain:
-            await self._queue_all(f"{kind} {path[-1]}", by_domain, path, held)
-        return all([await self._pass_to_local(each, path, held) for each in local])
+            forward = Forward(path, await self._return_address(path), self._origin.is_own, has_copy)
+            is_sent = await self._queue_all(owner, by_domain, forward, held)
+        return all([await self._pass_to_local(each, path, held) for each in local]) and is_sent
 
     async def _pass_to_local(self, address: Address, path: Sequence[str], held: str) -> bool:
         destination = await self._delivery.resolve(address)
@@ -210,17 +246,17 @@ class _Journey:
         return all(results)
 
     async def _queue_all(
-        self, name: str, by_domain: Mapping[str, list[Recipient]], path: Sequence[str], held: str
-    ) -> None:
-        """Queue the message for some domains. `name` distinguishes its forwards from each other."""
+        self, owner: str, by_domain: Mapping[str, list[Recipient]], forward: Forward, held: str
+    ) -> bool:
+        """Queue the message for some domains. Return False if one has to wait for the daily limit."""
         now, sender = self._environment.now(), self._entry.return_path or ""
-        forward = Forward(tuple(path), await self._return_address(sender), self._origin.is_own)
-        pool = TaskPool(_CONCURRENT_WRITES)
+        name = f"{'mailbox' if owner else 'list'} {forward.via[-1]}"
+        pool, is_sent = TaskPool(_CONCURRENT_WRITES), True
         for domain, recipients in by_domain.items():
             item = Item(
                 id=submission_id(f"{name} {domain}", self._entry.token),
                 message_id=self._entry.id,
-                user=path[-1],
+                user=forward.via[-1],
                 sender=sender,
                 recipients=recipients,
                 created=now,
@@ -228,27 +264,44 @@ class _Journey:
                 domain=domain,
                 forward=forward,
             )
-            await pool.start(self._queue_once, item, held)
+            charge = self._charge(owner, len(recipients))
+            if charge and not await _count(self._delivery, charge):
+                item = replace(item, forward=replace(forward, charge=charge))
+                charge, is_sent = None, False
+            await pool.start(self._queue_once, item, held, charge)
         await pool.finish()
+        return is_sent
 
-    async def _queue_once(self, item: Item, held: str) -> None:
+    def _charge(self, owner: str, more: int) -> Charge | None:
+        """Return what more outside targets cost. A notice of the cloud counts for the user who gets it."""
+        origin = self._origin
+        self._queued += more
+        # More than the limit would wait for ever.
+        count = min(more, self._queued - origin.counted, origin.daily_limit)
+        user = origin.author.user or owner
+        return Charge(user, count, origin.daily_limit) if user and count > 0 else None
+
+    async def _queue_once(self, item: Item, held: str, counted: Charge | None) -> None:
         await self._share(held, queue_reference(item.id))
         try:
             await self._queue.schedule(item)
         except AlreadyQueued:
+            if counted:
+                await _count(self._delivery, replace(counted, count=-counted.count))
             queued = await self._queue.find(item.id)
             if queued is None or queued.message_id != item.message_id:
                 await self._delivery.bodies.release(item.message_id, item.reference)
 
-    async def _return_address(self, sender: str) -> str:
+    async def _return_address(self, path: Sequence[str]) -> str:
         """Return the envelope sender. It is in our domain, so that receivers check our SPF record."""
+        sender = self._entry.return_path
         if not sender:
             return ""
         try:
             address = parse_address(sender)
-            if self._delivery.is_local(address):
+            if self._origin.is_own and self._delivery.is_local(address):
                 return sender
-            return str((await self._delivery.return_addresses.rewriting()).rewrite(address))
+            return str((await self._delivery.return_addresses.rewriting()).rewrite(address, path))
         except BadAddress:  # No bounce could reach it.
             return ""
 

@@ -225,6 +225,7 @@ class Outbox:
             bcc=bcc,
             group=message.group,
             lists=message.lists,
+            daily_limit=self.max_recipients_per_day,
         )
         claimed = None
         try:
@@ -315,7 +316,14 @@ class Outbox:
         left: Sequence[str] = ()
         resolve = self._local_delivery.resolve
         lists = {each: (await resolve(parse_address(each))).outside for each in item.lists}
-        origin = Origin(Author(item.user), is_own=True)
+        origin = Origin(
+            Author(item.user),
+            is_own=True,
+            daily_limit=self.max_recipients_per_day
+            if item.daily_limit is None
+            else item.daily_limit,
+            counted=sum(map(self._local_delivery.is_local, addresses)),
+        )
         try:
             vacations = await self.forwarding.deliver(
                 sorted(names), inbox, origin, lists, item.reference

@@ -75,12 +75,22 @@ class Lease(msgspec.Struct, frozen=True):
     incarnation: int
 
 
+class Charge(msgspec.Struct, frozen=True):
+    """Recipients to count towards a user's daily limit."""
+
+    user: str
+    count: int
+    limit: int
+
+
 class Forward(msgspec.Struct, frozen=True):
     """Options for sending a forwarded message, see `forwarding`."""
 
     via: tuple[str, ...]  # the local addresses that have forwarded it, for the fields Delivered-To
     sender: str  # for the envelope, see `srs`
     is_own: bool  # It was written in this cloud.
+    has_copy: bool = False  # The mailbox that forwards it is set to keep it.
+    charge: Charge | None = None  # The message waits until the limit has room for this.
 
 
 class Item(msgspec.Struct, frozen=True):
@@ -88,8 +98,8 @@ class Item(msgspec.Struct, frozen=True):
 
     id: str
     message_id: str  # of the stored body
-    # The local sender, who gets delivery reports. With `forward`, the last of its addresses, and the reports
-    # go to `sender`. Empty: there are no reports.
+    # The local sender, who gets delivery reports. With `forward`, the last of its addresses.
+    # Empty: there are no reports.
     user: str
     sender: str  # sender of the envelope; empty for the null sender
     recipients: list[Recipient]
@@ -111,6 +121,8 @@ class Item(msgspec.Struct, frozen=True):
     forward: Forward | None = None
     # The group whose mailbox gets the copy and the delivery reports, instead of that of `user`.
     group: str = ""
+    # Of a submission: `max_recipients_per_day` of the server that has accepted it.
+    daily_limit: int | None = None
 
     @property
     def reference(self) -> str:

@@ -73,6 +73,37 @@ async def check_sender(dns: DnsClient, client: str, sender: str, helo: str) -> R
     return await _Evaluation(dns, client, local or "postmaster", domain, helo).run(domain)
 
 
+async def permits_any(dns: DnsClient, domain: str, *, besides_mx: bool = False) -> bool:
+    """Return whether some client may pass the policy of a domain, or that cannot be ruled out.
+
+    With `besides_mx`, the domain's own mail servers do not count.
+    """
+    try:
+        policy = await _find_policy(dns, domain)
+    except _EvaluationFailed as error:
+        return error.result == "temperror"
+    if policy is None:
+        return False
+    permitted = {each for each in policy.mechanisms if each.result == "pass"}
+    if besides_mx:
+        permitted.discard(_Mechanism("mx", "pass"))
+    return bool(permitted or policy.redirect)
+
+
+async def _find_policy(dns: DnsClient, domain: str) -> _Policy | None:
+    """Raises _EvaluationFailed."""
+    if not is_valid_name(domain) or "." not in domain.removesuffix("."):
+        return None
+    try:
+        texts = await dns.texts(domain)
+    except LookupFailed as error:
+        raise _EvaluationFailed("temperror") from error
+    records = [text for text in texts if re.match(r"v=spf1(?: |$)", text, re.I)]
+    if len(records) > 1:
+        raise _EvaluationFailed("permerror")
+    return _parse(records[0]) if records else None
+
+
 class _Evaluation:
     def __init__(self, dns: DnsClient, client: str, local: str, domain: str, helo: str) -> None:
         address = ip_address(client)
@@ -96,18 +127,9 @@ class _Evaluation:
 
     async def _check(self, domain: str) -> Result:
         """Evaluate the policy of a domain (`check_host` in the RFC)."""
-        if not is_valid_name(domain) or "." not in domain.removesuffix("."):
+        policy = await _find_policy(self._dns, domain)
+        if policy is None:
             return "none"
-        try:
-            texts = await self._dns.texts(domain)
-        except LookupFailed as error:
-            raise _EvaluationFailed("temperror") from error
-        records = [text for text in texts if re.match(r"v=spf1(?: |$)", text, re.I)]
-        if not records:
-            return "none"
-        if len(records) > 1:
-            raise _EvaluationFailed("permerror")
-        policy = _parse(records[0])
         for mechanism in policy.mechanisms:
             if await self._matches(mechanism, domain):
                 return mechanism.result

@@ -1,9 +1,9 @@
 """The Sender Rewriting Scheme (SRS): return addresses in our domain for forwarded mail.
 
 SPF does not allow us to send with the address of another domain. So `ann@x.org` becomes
-`SRS0=HASH=DAY=x.org=ann@DOMAIN`, and mail to that address goes back to her. An address that another forwarder
-has made becomes `SRS1=HASH=ITS-DOMAIN==...@DOMAIN`, which leads to that forwarder and does not grow with
-further ones.
+`SRS0=HASH=DAY=x.org=ann@DOMAIN`, from which a bounce finds its way to her. An address that another
+forwarder has made becomes `SRS1=HASH=ITS-DOMAIN==...@DOMAIN`, which leads to that forwarder and does not
+grow with further ones. HASH ends with the names that have forwarded the message here: the first and the last.
 
 The hash is made with a secret key and covers the day, so others cannot make addresses, and ours expire. It
 ignores case, which some servers change.
@@ -14,7 +14,7 @@ from __future__ import annotations
 import hmac
 import re
 from base64 import b32encode
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from attrs import frozen
@@ -36,6 +36,7 @@ VALID_DAYS: Final = 21
 _KEY: Final = b"key"
 _HASH_CHARS: Final = 8
 _DAY_DIGITS: Final = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+_NAME: Final = re.compile(r"[a-z0-9._-]{1,32}")
 # Other forwarders may use any of three separators after the prefix.
 _FOREIGN_FIRST: Final = re.compile(r"(?i:srs0)([=+-].+)")
 _FOREIGN_LATER: Final = re.compile(r"(?i:srs1)[=+-][^=]+=([^=]+=[=+-].+)")
@@ -48,6 +49,12 @@ def is_rewritten(local: str) -> bool:
     return local[:5].lower() in ("srs0=", "srs1=")
 
 
+def forwarders_in(local: str) -> list[str]:
+    """Return the names in a return address that `Rewriting.original` accepts. There may be none."""
+    names = local.split("=")[1][_HASH_CHARS:].lower()
+    return names.split("+") if names else []
+
+
 @frozen
 class Rewriting:
     """Makes and reads the return addresses in `domain`. No I/O. `now` returns Unix seconds."""
@@ -56,8 +63,11 @@ class Rewriting:
     _domain: str
     _now: Callable[[], float]
 
-    def rewrite(self, sender: Address) -> Address:
-        """Return the address in our domain that leads to the sender. Raises BadAddress."""
+    def rewrite(self, sender: Address, via: Sequence[str] = ()) -> Address:
+        """Return the address in our domain that leads to the sender. Raises BadAddress.
+
+        `via` has the local addresses that forward the message.
+        """
         day, domain = day_of(self._now()), ascii_domain(sender.domain)
         if found := _FOREIGN_FIRST.fullmatch(sender.local):
             prefix, rest = "SRS1", f"{domain}={found[1]}"
@@ -66,7 +76,10 @@ class Rewriting:
         else:
             stamp = _DAY_DIGITS[day // 32 % 32] + _DAY_DIGITS[day % 32]
             prefix, rest = "SRS0", f"{stamp}={domain}={sender.local}"
-        return Address(f"{prefix}={self._hash(prefix, rest, day)}={rest}", self._domain)
+        ends = [each.rpartition("@")[0].partition("+")[0] for each in (*via[:1], *via[-1:])]
+        names = "+".join(dict.fromkeys(ends)) if all(map(_NAME.fullmatch, ends)) else ""
+        digest = self._hash(prefix + names, rest, day)
+        return Address(f"{prefix}={digest}{names}={rest}", self._domain)
 
     def original(self, local: str) -> Address | None:
         """Return the address to which a local part leads, or None if it is forged or has expired."""
@@ -76,7 +89,11 @@ class Rewriting:
             prefix, address = "SRS1", Address(f"SRS0{found[4]}", found[3])
         else:
             return None
-        given, today = found[1].lower().encode(), day_of(self._now())
+        names = forwarders_in(local)
+        if not all(map(_NAME.fullmatch, names)):
+            return None
+        prefix += "+".join(names)
+        given, today = found[1][:_HASH_CHARS].lower().encode(), day_of(self._now())
         # Tomorrow is included because the clock of another server may be ahead.
         days = range(today - VALID_DAYS, today + 2)
         hashes = (self._hash(prefix, found[2], day).encode() for day in days)

@@ -1,0 +1,58 @@
+"""Decides by a client's address how its mail is checked, and reports that for `penncloud doctor`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from enum import Enum, auto
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from penncloud.platform.addresses import is_public
+from penncloud.platform.config import Smtp
+from penncloud.platform.networks import Networks
+
+
+class ClientKind(Enum):
+    TRUSTED = auto()  # Its mail is not checked.
+    HIDDEN = auto()  # A private address, behind which can be any server. SPF cannot judge it.
+    PUBLIC = auto()
+
+
+class ClientTrust(Collector):
+    """Applies `trusted_networks`. `now` returns Unix seconds."""
+
+    def __init__(self, now: Callable[[], float]) -> None:
+        self._now = now
+        self._last_private: tuple[str, float] | None = None
+        self.configure(Smtp())
+
+    def configure(self, config: Smtp) -> None:
+        """Raises ConfigurationError."""
+        self._networks = Networks.parse(config.trusted_networks, "[smtp]: trusted_networks")
+
+    def classify(self, address: str) -> ClientKind:
+        """Return the kind of a client that sends a message, and remember it for the metrics."""
+        if self._networks.names(address):
+            return ClientKind.TRUSTED
+        if is_public(address):
+            return ClientKind.PUBLIC
+        self._last_private = address, self._now()
+        return ClientKind.TRUSTED if self._networks.has_private else ClientKind.HIDDEN
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        yield GaugeMetricFamily(
+            "penncloud_smtp_trusts_private_networks",
+            "1 if no mail from private addresses is checked.",
+            int(self._networks.has_private),
+        )
+        last = GaugeMetricFamily(
+            "penncloud_smtp_private_client_seconds",
+            "Unix time of the last message from a private address that trusted_networks does not name.",
+            labels=["address"],
+        )
+        if self._last_private is not None:
+            address, time = self._last_private
+            if not self._networks.names(address):
+                last.add_metric([address], time)
+        yield last

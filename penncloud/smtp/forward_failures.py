@@ -1,0 +1,180 @@
+"""Tells those who have set up a forward that it fails, and gives the message back to its mailbox.
+
+These are the user of a mailbox, and the postmaster for aliases and groups. Nobody else may learn the address
+behind a forward. What a user gets here is not forwarded, and notices have no sender, so there is no loop.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing, suppress
+from typing import Final, Literal
+
+from attrs import evolve, frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.addresses import Address, NamedAddress
+from penncloud.services.base.idempotency import day_of
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.compose import OutgoingMessage, compose
+from penncloud.services.mail.headers import clean_text
+from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
+from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.outbox import Outbox
+from penncloud.services.mail.queue import Forward, Item, Recipient
+from penncloud.services.mail.summary import HEAD_BYTES, Summary, summarize
+
+Action = Literal["failed", "delayed"]
+
+_OUTCOMES: Final[dict[Action, str]] = {"failed": "has failed", "delayed": "is delayed"}
+_MAX_REPLY_CHARS: Final = 600
+_MAX_BOUNCE_LINES: Final = 20
+_ACTION: Final = re.compile(rb"(?im)^action:[ \t]*(failed|delayed|delivered|relayed|expanded)\b")
+_CAUSE: Final = re.compile(
+    rb"(?im)^(?:final-recipient|diagnostic-code|x-failed-recipients):.*(?:\n[ \t].*){0,5}"
+)
+_MAIL_SYSTEM: Final = re.compile(r"(?i)mailer-daemon|postmaster")
+
+
+@frozen
+class ForwardFailures:
+    """Its methods raise Unavailable, and have no effect if they are repeated."""
+
+    _environment: Environment
+    _delivery: LocalDelivery
+    _outbox: Outbox
+
+    async def report(
+        self, item: Item, forward: Forward, recipients: Sequence[Recipient], action: Action
+    ) -> None:
+        """Report the result of our own attempts to forward a message."""
+        address = forward.via[-1]
+        causes = [
+            f"{each.address}: {each.remote + ' said: ' if each.remote else ''}{each.reply}"
+            for each in recipients
+        ]
+        with suppress(NoSuchMessage):
+            summary = await self._summarize(item.message_id)
+            user = await self._user_at(address)
+            if user and await self._has_space(user, 0 if forward.has_copy else summary.size):
+                if action == "failed" and not forward.has_copy:
+                    await self._keep(user, item, is_external=not forward.is_own)
+                ending = (
+                    "It was delivered to your mailbox here. Check the address in your mail settings."
+                    if action == "failed"
+                    else "The attempts go on for several days. If all fail, it is in your mailbox here."
+                )
+                text = f"The message is “{summary.subject}” from {summary.sender}. {ending}"
+                token = _token(action, item.id, *sorted(each.address for each in recipients))
+                await self._add(user, token, self._notice(user, address, action, causes, text))
+                return
+        await self._report_daily(address, item.domain, action, causes)
+
+    async def take_bounce(self, address: str, bounce: NewEntry) -> bool:
+        """Handle mail to the return address of a message that `address` has forwarded.
+
+        Return whether the sender of that message needs to know that it has not arrived.
+        """
+        head = await self._delivery.bodies.read_all(bounce.id, HEAD_BYTES)
+        has_failed = _reports_failure(head, bounce.summary)
+        user = await self._user_at(address)
+        if user and await self._has_space(user, bounce.summary.size):
+            async with aclosing(self._delivery.bodies.read(bounce.id)) as content:
+                await self._add(user, _token("bounce", bounce.token), content, is_external=True)
+        elif has_failed:
+            lines = _CAUSE.findall(head)[:_MAX_BOUNCE_LINES]
+            causes = [" ".join(each.decode(errors="replace").split()) for each in lines]
+            causes.append(f"Reported by {bounce.summary.sender}")
+            await self._report_daily(address, "", "failed", causes)
+        if has_failed and user:
+            return not (await self._delivery.mailbox(user).settings.read()).forwarding.keep_copy
+        return has_failed
+
+    async def _report_daily(
+        self, address: str, domain: str, action: Action, causes: Sequence[str]
+    ) -> None:
+        """Tell the postmaster, or a user without space, of the causes but not of the message."""
+        token = _token(action, address, domain, str(day_of(self._environment.now())))
+        text = "Further messages that meet the same problem today are not reported."
+        if user := await self._user_at(address):
+            text = f"Your mailbox here could not take the message, and may be full. {text}"
+            await self._add(user, token, self._notice(user, address, action, causes, text))
+        else:
+            postmaster = Address("postmaster", self._delivery.domain)
+            notice = self._notice(postmaster.local, address, action, causes, text)
+            await self._outbox.send_notice(postmaster, notice, token)
+
+    async def _user_at(self, address: str) -> str:
+        name = address.rpartition("@")[0]
+        return name if await self._delivery.is_enabled(name) else ""
+
+    async def _has_space(self, user: str, size_bytes: int) -> bool:
+        destination = await self._delivery.resolve(Address(user, self._delivery.domain))
+        return await self._delivery.has_space(destination, size_bytes)
+
+    async def _keep(self, user: str, item: Item, *, is_external: bool) -> None:
+        """Store a copy of the body, because the delivery may just be releasing the mailbox's reference."""
+        if not await self._delivery.mailbox(user).references.has("inbox", item.message_id):
+            token = _token("kept", item.message_id)
+            async with aclosing(self._delivery.bodies.read(item.message_id)) as content:
+                await self._add(user, token, content, item.sender, is_external=is_external)
+
+    async def _add(
+        self,
+        user: str,
+        token: str,
+        content: AsyncIterator[bytes],
+        sender: str = "",
+        *,
+        is_external: bool = False,
+    ) -> None:
+        bodies, reference = self._delivery.bodies, mailbox_reference("inbox", user)
+        writer = await bodies.open()
+        async for piece in content:
+            await writer.write(piece)
+        await writer.finish([reference])
+        summary = evolve(await self._summarize(writer.message_id), is_external=is_external)
+        try:
+            await self._delivery.deliver(
+                [user], NewEntry(token, writer.message_id, summary, sender)
+            )
+        except RecipientsLeft:
+            await bodies.release(writer.message_id, reference)
+        await writer.settle()
+
+    async def _summarize(self, message_id: str) -> Summary:
+        bodies = self._delivery.bodies
+        head, body = await bodies.read_all(message_id, HEAD_BYTES), await bodies.find(message_id)
+        summary: Summary = await self._environment.run_in_thread(summarize, head, body.size)
+        return summary
+
+    def _notice(
+        self, to: str, address: str, action: Action, causes: Sequence[str], text: str
+    ) -> AsyncIterator[bytes]:
+        domain = self._delivery.domain
+        subject = f"Forwarding of mail for {address} {_OUTCOMES[action]}"
+        lines = "".join(f"  {clean_text(each[:_MAX_REPLY_CHARS])}\n" for each in causes)
+        message = OutgoingMessage(
+            sender=NamedAddress("Mail Delivery System", f"mailer-daemon@{domain}"),
+            to=(NamedAddress("", f"{to}@{domain}"),),
+            subject=subject,
+            text=f"{subject}:\n\n{lines}\n{text}\n",
+            date=self._environment.now(),
+            message_id=f"<{self._environment.entropy(16).hex()}@{domain}>",
+            extra=(("Auto-Submitted", "auto-generated"),),
+        )
+        return compose(message, "notice")
+
+
+def _reports_failure(head: bytes, summary: Summary) -> bool:
+    """Tell bounces from warnings and automatic replies. Not all servers use the format of RFC 3464."""
+    if actions := {each.lower() for each in _ACTION.findall(head)}:
+        return b"failed" in actions
+    return _MAIL_SYSTEM.search(summary.sender) is not None
+
+
+def _token(*parts: str) -> str:
+    return "forward-" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:32]

@@ -1,0 +1,172 @@
+"""Who learns what when a forward fails, and where the message stays."""
+
+import itertools
+
+from penncloud.services.base.addresses import parse_address
+from penncloud.smtp.client import Reply
+from penncloud.store.table import Unavailable
+from tests.smtp.test_forwarding import DAY_S, ForwardingCase, letter
+
+SECRET = "secret@far.org"
+REFUSED = Reply(550, "5.1.1", f"<{SECRET}> is unknown")
+
+
+def bounce(action="failed"):
+    body = (
+        f"Final-Recipient: rfc822; {SECRET}\r\nAction: {action}\r\n\r\n"
+        f"To: {SECRET}\r\nMessage-ID: <1@far.org>\r\n\r\nconfidential\r\n"
+    )
+    return letter("mailer-daemon@far.org", f"{action}: {SECRET}", body.encode())
+
+
+class FailureCase(ForwardingCase):
+    def texts(self, user):
+        return [self.raw(each) for each in reversed(self.inbox(user))]
+
+    def assert_discreet(self, report, address="bob@penncloud"):
+        self.assertIn(f"Final-Recipient: rfc822; {address}\r\n".encode(), report)
+        self.assertNotRegex(report, rb"secret|far\.org|mx\.x\.org")
+
+    async def reports(self):
+        return [message for _, to, message in await self.sent() if to == ["ann@x.org"]]
+
+
+class RefusalTests(FailureCase):
+    async def setUp(self):
+        super().setUp()
+        self.relay.replies[SECRET] = REFUSED
+        await self.forward("bob", SECRET)
+
+    async def test_user_gets_message_and_cause_and_the_sender_no_address(self):
+        message = letter(fields=f"Received: by far.org for <{SECRET}>\r\n".encode())
+        await self.receive("bob", message=message)
+        [report] = await self.reports()
+        self.assert_discreet(report)
+        self.assertIn(b"Subject: hi", report)
+        kept, notice = self.texts("bob")
+        self.assertTrue(kept.endswith(message))
+        self.assertIn(REFUSED.text.encode(), notice)
+        self.assertEqual(len(self.relay.attempts), 2)
+
+    async def test_sender_hears_nothing_if_the_user_keeps_copies(self):
+        await self.forward("bob", SECRET, keep_copy=True)
+        await self.receive("bob")
+        self.assertEqual(await self.reports(), [])
+        self.assertEqual(await self.counts("bob"), [2])
+
+    async def test_several_domains_cause_one_copy_and_one_report(self):
+        self.relay.replies["b@other.org"] = REFUSED
+        await self.forward("bob", SECRET, "b@other.org")
+        await self.receive("bob")
+        self.assertEqual(len(await self.reports()), 1)
+        self.assertEqual([each.entry.subject for each in self.inbox("bob")].count("hi"), 1)
+
+    async def test_local_author_learns_only_the_address_that_she_has_used(self):
+        await self.forward("carol", "bob")
+        await self.send("carol@penncloud")
+        await self.sent()
+        self.assert_discreet(*self.texts("alice"), "carol@penncloud")
+
+    async def test_delay_and_expiry(self):
+        self.relay.replies[SECRET] = Reply(451, "4.2.2", f"{SECRET} is full")
+        await self.send("bob@penncloud")
+        self.runner()
+        self.pass_time(5 * DAY_S, DAY_S / 4)
+        delayed, failed = self.texts("alice")
+        self.assert_discreet(delayed)
+        self.assert_discreet(failed)
+        subject = "Forwarding of mail for bob@penncloud"
+        self.assertEqual(
+            [each.entry.subject for each in self.inbox("bob")],
+            [f"{subject} has failed", "hi", f"{subject} is delayed"],
+        )
+
+    async def test_full_mailbox_gets_one_notice_a_day_and_each_sender_a_report(self):
+        await self.receive("bob", sender="")
+        await self.world.accounts.set_quota("bob", 1)
+        for subject in ("one", "three"):
+            await self.receive("bob", message=letter(subject=subject))
+        self.assertEqual(len(await self.reports()), 2)
+        self.assertEqual(await self.counts("bob"), [2])
+
+    async def test_postmaster_learns_the_cause_for_lists_but_not_the_message(self):
+        await self.world.mail.aliases.put("postmaster", ["admin", SECRET])
+        await self.world.mail.aliases.put("old", [SECRET])
+        await self.group(members=["carol"], outside=[SECRET])
+        for name, number in itertools.product(("old", "team"), (1, 2)):
+            await self.receive(name, message=letter(subject="confidential" * number))
+            self.assert_discreet(*await self.reports(), f"{name}@penncloud")
+        self.assertEqual(await self.counts("admin"), [2])
+        for notice in self.texts("admin"):
+            self.assertIn(SECRET.encode(), notice)
+            self.assertNotIn(b"confidential", notice)
+
+    async def test_interrupted_reports_are_completed_once(self):
+        await self.receive("bob")
+        [item] = [each async for each in self.world.queue.all()]
+        for count in range(200):
+            budget = iter([False] * count)
+            self.world.table.is_row_unavailable = lambda _, budget=budget: next(budget, True)
+            try:
+                await self.delivery.notifier.notify(item, item.recipients, "failed")
+            except Unavailable:
+                continue
+            break
+        self.world.table.is_row_unavailable = lambda _: False
+        self.assertEqual(len(self.texts("bob")), 2)
+
+
+class LaterBounceTests(FailureCase):
+    async def return_address(self, to="bob", **options):
+        await self.forward("bob", SECRET, **options)
+        await self.receive(to)
+        [(address, _, _)] = await self.sent()
+        return address
+
+    async def test_user_gets_the_bounce_once_and_the_sender_nothing_of_it(self):
+        address = await self.return_address()
+        for _ in range(2):
+            await self.receive(address, sender="", message=bounce())
+        [(_, _, report)] = await self.sent()
+        self.assert_discreet(report)
+        [kept] = self.texts("bob")
+        self.assertTrue(kept.endswith(bounce()))
+        self.assertEqual(len(self.world.rows(b"message/")), 1)
+
+    async def test_sender_hears_nothing_if_the_user_keeps_copies(self):
+        await self.receive(await self.return_address(keep_copy=True), sender="", message=bounce())
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("bob"), [2])
+
+    async def test_warnings_and_automatic_replies_end_in_the_mailbox(self):
+        address = await self.return_address()
+        await self.receive(address.upper(), sender="", message=bounce("delayed"))
+        await self.receive(address, sender=SECRET, message=letter(SECRET, "I am away"))
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("bob"), [2])
+
+    async def test_in_a_chain_the_last_user_gets_it_and_the_first_is_named(self):
+        await self.forward("carol", "bob")
+        await self.receive(await self.return_address("carol"), sender="", message=bounce())
+        self.assert_discreet(*await self.reports(), "carol@penncloud")
+        self.assertEqual(await self.counts("bob", "carol"), [1, 0])
+
+    async def test_for_an_alias(self):
+        await self.world.mail.aliases.put("postmaster", ["admin"])
+        await self.world.mail.aliases.put("old", [SECRET])
+        await self.receive(await self.return_address("old"), sender="", message=bounce())
+        self.assert_discreet(*await self.reports(), "old@penncloud")
+        [notice] = self.texts("admin")
+        self.assertIn(SECRET.encode(), notice)
+        self.assertNotIn(b"confidential", notice)
+
+    async def test_return_address_of_an_earlier_release_reveals_nothing(self):
+        rewriting = await self.world.local_delivery.return_addresses.rewriting()
+        address = str(rewriting.rewrite(parse_address("ann@x.org")))
+        await self.receive(address, sender="", message=bounce())
+        self.assert_discreet(*await self.reports(), "undisclosed-recipient@penncloud")
+
+    async def test_name_in_a_return_address_cannot_be_changed(self):
+        address = await self.return_address()
+        for other in ("carol=", "=", "bob+carol="):
+            self.assertRegex(await self.refusal(address.replace("bob=", other)), "^550 5.1.1")
