@@ -32,11 +32,12 @@ _TO_COMPUTE: Final = """
 _TO_IMPORT: Final = "stat stat64 lstat lstat64 newfstatat fstatat64 statx getdents64 pread64"
 _WRITING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
 
-# From linux/prctl.h, linux/seccomp.h and seccomp.h.
+# From linux/prctl.h, linux/sched.h, linux/seccomp.h and seccomp.h.
 _PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS = 22, 38
 _MODE_FILTER: Final = 2
 _ALLOW, _ERRNO = 0x7FFF_0000, 0x0005_0000
 _MASKED_EQUAL: Final = 7
+_CLONE_THREAD: Final = 0x1_0000
 _ALL_BITS: Final = 0xFFFF_FFFF
 
 # From linux/landlock.h. The first version knows 13 rights to files, and later ones add to them.
@@ -54,18 +55,19 @@ def mechanisms() -> dict[str, bool]:
     return {"landlock": _landlock_version() > 0, "seccomp": _seccomp_library() is not None}
 
 
-def confine(readable: Sequence[str] = ()) -> None:
+def confine(readable: Sequence[str] = (), *, needs_threads: bool = False) -> None:
     """Apply the mechanisms that the system has to this process, which must have only one thread.
 
     With `readable` directories, it can still import from them, and call this again without them.
     Raises OSError.
     """
-    resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
+    if not needs_threads:
+        resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
     _seccomp_library()  # while its file can be read
     apply_landlock(readable)
     if not readable:
         resource.setrlimit(resource.RLIMIT_NOFILE, (0, 0))
-    apply_seccomp(may_import=bool(readable))
+    apply_seccomp(may_import=bool(readable), needs_threads=needs_threads)
 
 
 def apply_landlock(readable: Sequence[str]) -> None:
@@ -88,7 +90,7 @@ def apply_landlock(readable: Sequence[str]) -> None:
     os.close(ruleset)
 
 
-def apply_seccomp(*, may_import: bool) -> None:
+def apply_seccomp(*, may_import: bool, needs_threads: bool = False) -> None:
     """Let system calls fail with EPERM, except those to compute and, if allowed, to import."""
     library = _seccomp_library()
     if library is None:
@@ -110,6 +112,12 @@ def apply_seccomp(*, may_import: bool) -> None:
     allow(_TO_COMPUTE)
     allow("madvise", (2, _ALL_BITS & ~31, 0))  # from 100 on, root could take memory offline
     allow("prlimit64", own_process, (1, _ALL_BITS, resource.RLIMIT_CPU))
+    if needs_threads:
+        allow("clone", (0, _CLONE_THREAD, _CLONE_THREAD))
+        allow("rseq set_robust_list")
+        # A filter cannot read the flags of clone3. With this error, the C library uses clone instead.
+        clone3 = library.seccomp_syscall_resolve_name(b"clone3")
+        _check(library.seccomp_rule_add_array(rules, _ERRNO | errno.ENOSYS, clone3, 0, None))
     if may_import:
         allow(f"{_TO_IMPORT} {SYSTEM_CALLS}")
         allow("open", (1, _WRITING_FLAGS, 0))

@@ -69,7 +69,8 @@ def main() -> None:
             allow_more_time=partial(_limit_time, _MAX_LONG_CPU_S),
         )
         codes |= {images.TooLarge: TOO_LARGE, images.HasPassword: HAS_PASSWORD}
-        confine()
+        # The decoder of HEIC always starts a thread.
+        confine(needs_threads=content[4:8] == b"ftyp")
     try:
         result = render(content)
     except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
