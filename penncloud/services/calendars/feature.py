@@ -91,7 +91,10 @@ class CalendarsFeature(Feature):
             await self._scheduling.forget(view)
         async for view in visited(self.calendars, owner):
             await self._scheduling.forget(view, owner)
+            await self._scheduling.dispatch.run(view.owner)
             await remove_personal(view, owner)
+        # Undelivered messages would be deleted with their owner.
+        await self._scheduling.dispatch.run(owner)
         await super().delete(owner)
         prefix = link_column(owner, "")
         await delete_all(self._table, LINK_INDEX, prefix, prefix_stop(prefix))

@@ -153,10 +153,13 @@ def write_details(
 def _write_attendees(
     event: Component, attendees: Sequence[Attendee], shown: Sequence[Attendee], organizer: Property
 ) -> None:
-    if len(attendees) > max(MAX_ATTENDEES, len(shown)):
-        raise BadEvent(f"an event can have at most {MAX_ATTENDEES} attendees")
     organizer = event.get("ORGANIZER") or organizer
     host = comparable(written_address(organizer))
+    guests, former = (
+        sum(comparable(x.address.strip()) != host for x in each) for each in (attendees, shown)
+    )
+    if guests > max(MAX_ATTENDEES, former):
+        raise BadEvent(f"an event can have at most {MAX_ATTENDEES} attendees")
     before, wanted = (
         {comparable(x.address.strip()): x for x in each} for each in (shown, attendees)
     )

@@ -85,6 +85,10 @@ class CalendarMail:
         users += [name for name in members if await self._delivery.is_enabled(name)]
         return list(dict.fromkeys(users)), bool(found.outside), found.groups
 
+    async def without_tag(self, address: str) -> str:
+        """Return the same text for all local addresses that differ only in a tag, as in user+tag."""
+        return str(await self._delivery.without_tag(parse_address(address)))
+
     async def can_send_from(self, user: str, address: str) -> bool:
         return self.is_local(address) and await self._delivery.can_send_from(
             user, parse_address(address)

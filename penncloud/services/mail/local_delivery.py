@@ -126,6 +126,14 @@ class LocalDelivery:
             found = Destination(list(map(_recipient, await self._accounts.administrators())))
         return await self._resolve(CATCH_ALL, address.domain) if found.is_empty else found
 
+    async def without_tag(self, address: Address) -> Address:
+        """Return the same address for all that differ only in a tag. Raises Unavailable."""
+        name, plus, _ = address.local.lower().partition("+")
+        if not plus or is_rewritten(address.local):
+            return address
+        is_alias = await self._aliases.targets(Address(address.local.lower(), address.domain))
+        return address if is_alias else Address(f"{name}+", address.domain)
+
     async def _resolve(self, name: str, domain: str) -> Destination:
         """Resolve the name of a user, a group or an alias, or else those of their heirs."""
         user = await self._accounts.get(name)

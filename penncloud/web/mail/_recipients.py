@@ -164,14 +164,16 @@ async def _accepts_mail(dns: DnsClient, domain: str) -> bool:
         return True
 
 
-async def _read_field(context: WebContext, text: str) -> tuple[Sequence[NamedAddress], list[str]]:
+async def _read_field(
+    context: WebContext, text: str, at_most: int = MAX_RECIPIENTS
+) -> tuple[Sequence[NamedAddress], list[str]]:
     """Return the recipients that a user has typed, and what the user has to correct before they count."""
     if not text:
         return (), []
     typed = await context.environment.run_in_thread(read_typed, text)
     words = list({each.word for each in typed.questions if each.word})
-    if max(len(typed.entries), len(words) // 4) > MAX_RECIPIENTS:
-        return (), [f"a message has 1 to {MAX_RECIPIENTS} recipients"]
+    if max(len(typed.entries), len(words) // 4) > at_most:
+        return (), [f"a message has 1 to {at_most} recipients"]
 
     async def is_local(word: str) -> bool:
         if len(word) > _MAX_NAME_CHARS:
@@ -183,17 +185,19 @@ async def _read_field(context: WebContext, text: str) -> tuple[Sequence[NamedAdd
     return typed.entries, list(dict.fromkeys(each.text for each in asked))
 
 
-async def read_recipients(context: WebContext, *typed: Sequence[str]) -> Recipients:
+async def read_recipients(
+    context: WebContext, *typed: Sequence[str], at_most: int = MAX_RECIPIENTS
+) -> Recipients:
     """Return the recipients of a message, each in the first field that has it. Raises InvalidMessage.
 
-    `typed` are the texts of To, Cc and Bcc.
+    `typed` are the texts of To, Cc and Bcc. Each can have `at_most` recipients.
     """
     addresses: dict[str, Address] = {}
     fields: list[tuple[NamedAddress, ...]] = []
     for texts in typed:
         entries: list[NamedAddress] = []
         for text in texts:
-            found, problems = await _read_field(context, text)
+            found, problems = await _read_field(context, text, at_most)
             if problems:
                 raise InvalidMessage(problems[0])
             entries += found

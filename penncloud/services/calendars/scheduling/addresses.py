@@ -16,6 +16,8 @@ from penncloud.services.calendars.scheduling.rooms import Room, Rooms
 from penncloud.services.identity.groups import Group
 
 AT_ONCE: Final = 16
+MAX_LISTED: Final = MAX_ATTENDEES + 1  # with the organizer
+_MAX_SEPARATE_TAGS: Final = 4
 
 
 class Post(Protocol):
@@ -27,6 +29,9 @@ class Post(Protocol):
         self, address: str, author: str
     ) -> tuple[Sequence[str], bool, Sequence[Group]]:
         """Return the users that an author reaches at an address, whether others need mail, and its groups."""
+
+    async def without_tag(self, address: str) -> str:
+        """Return the same text for all local addresses that differ only in a tag, as in user+tag."""
 
     async def can_send_from(self, user: str, address: str) -> bool: ...
 
@@ -93,16 +98,25 @@ class Addresses:
     async def routes(
         self, addresses: Iterable[str], author: str, host: str = ""
     ) -> dict[str, Route]:
-        wanted = list(addresses)
-        found = await gather_limited(AT_ONCE, (self.route(each, author, host) for each in wanted))
-        return dict(zip(wanted, found, strict=True))
+        same = {each: each for each in addresses}
+        # Otherwise the members of a large group would be read again for each tag of its address.
+        tagged = [each for each in same if "+" in each and self.post.is_local(each)]
+        for each in tagged if len(tagged) > _MAX_SEPARATE_TAGS else ():
+            if not await self.rooms.at(each):
+                same[each] = await self.post.without_tag(each)
+        wanted = {key: address for address, key in same.items()}
+        found = await gather_limited(
+            AT_ONCE, (self.route(x, author, host) for x in wanted.values())
+        )
+        routes = dict(zip(wanted, found, strict=True))
+        return {address: routes[key] for address, key in same.items()}
 
     async def own(self, user: str, *contents: CalendarObject | None) -> list[str]:
         """Return the user's main address, and after it the aliases under which the user is invited."""
         main = self.main(user)
         listed = {a for x in contents if x for event in x.components for a in attendees(event)}
         local = [] if main in listed else sorted(filter(self.post.is_local, listed))
-        routes = await self.routes(local[:MAX_ATTENDEES], user)
+        routes = await self.routes(local[:MAX_LISTED], user)
         return [main, *(address for address, route in routes.items() if route.user == user)]
 
     async def is_invited_as_member(
@@ -111,7 +125,7 @@ class Addresses:
         """Return whether a group among the attendees has the user with this main address."""
         listed = {each for event in content.components for each in attendees(event)} - {address}
         routes = await self.routes(
-            sorted(filter(self.post.is_local, listed))[:MAX_ATTENDEES], organizer
+            sorted(filter(self.post.is_local, listed))[:MAX_LISTED], organizer
         )
         return any(address in map(self.main, each.users) for each in routes.values())
 

@@ -1,19 +1,21 @@
 """Delivers the messages of a change, whatever fails meanwhile.
 
-They are stored as one cell in the mutation that changes the event, and delivered at once. Then the cell is
-deleted. A job delivers what is left, so every step can be repeated. The cells of one event are delivered in
-the order of their changes.
+They are stored as one cell in the mutation that changes the event, and the request delivers a few itself.
+Then the cell is deleted. A job delivers many, and what a failure has left, so every step can be repeated. The
+cells of one event are delivered in the order of their changes.
 """
 
 from __future__ import annotations
 
 import hashlib
+from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs import JobKind
@@ -46,11 +48,16 @@ from penncloud.store.table import PutCell, scan_all
 
 SENDING: Final = JobKind(
     "calendars-invitations",
-    "Delivers the invitations and answers that a failed server has left.",
+    "Delivers the messages of large meetings, and those that a failed server has left.",
     delay_s=120.0,
     is_per_owner=True,
 )
 MAX_PENDING_BYTES: Final = 1_000_000
+# A request delivers so many messages, with so many bytes together. It leaves more to the job.
+MAX_IN_REQUEST: Final = 30
+MAX_BYTES_IN_REQUEST: Final = 500_000
+# With more undelivered changes of an owner, requests deliver their own, so that the backlog cannot grow.
+MAX_WAITING_CHANGES: Final = 20
 _PREFIX: Final = b"send/"
 
 
@@ -68,6 +75,10 @@ class Letter(msgspec.Struct):
     users: list[tuple[str, str]] = []
     rooms: list[tuple[str, str]] = []
     mailed: list[str] = []
+
+    @property
+    def copies(self) -> int:
+        return len(self.users) + len(self.rooms) + len(self.mailed)
 
 
 class Pending(msgspec.Struct):
@@ -103,29 +114,58 @@ class Dispatch:
         self._addresses = addresses
         self._reception = reception
 
+    async def begin(self, owner: str, uid: str) -> None:
+        """Deliver what is pending for an event that a request has changed, or start the job if it is much."""
+        changes: dict[bytes, Pending] = {}
+        async for column, pending in self._pending(owner, uid):
+            changes[column] = pending
+            if _is_much([each for change in changes.values() for each in change.letters]):
+                await self._leave_to_job(owner, uid, column, pending)
+                return
+        for column, pending in changes.items():
+            await self._complete(owner, column, pending)
+
     async def run(self, owner: str, uid: str = "") -> None:
         """Deliver what is pending for the events of an owner, or for one of them."""
-        table, row = self._common.table, CALENDAR_ROWS.row(owner)
-        async for cell in scan_all(table, row, _PREFIX + (_digest(uid).encode() if uid else b"")):
-            pending = msgspec.msgpack.decode(cell.value, type=Pending)
-            problems: dict[str, str] = {}
-            if pending.former:
-                await self._reception.drop_invitation(
-                    CalendarObject(pending.letters[0].data), pending.former
-                )
-            for number, letter in enumerate(pending.letters):
-                problems |= await self._deliver(pending, letter, f"{cell.col.decode()}-{number}")
-            # The attendees have their copies now, so these get the answers of the rooms.
-            for letter in pending.letters:
-                for address, room in letter.rooms:
-                    with suppress(NoSuchCollection):
-                        message = CalendarObject(letter.data)
-                        await self._book(
-                            owner, cell.col, pending, message, address=address, room=room
-                        )
-            if problems:
-                await self._report(owner, cell.col, pending, problems)
-            await table.delete(row, cell.col)
+        async for column, pending in self._pending(owner, uid):
+            await self._complete(owner, column, pending)
+
+    async def _pending(self, owner: str, uid: str) -> AsyncIterator[tuple[bytes, Pending]]:
+        async for cell in scan_all(self._common.table, CALENDAR_ROWS.row(owner), _prefix(uid)):
+            yield cell.col, msgspec.msgpack.decode(cell.value, type=Pending)
+
+    async def _leave_to_job(self, owner: str, uid: str, column: bytes, pending: Pending) -> None:
+        cells = scan_all(self._common.table, CALENDAR_ROWS.row(owner), _PREFIX, max_value=0)
+        waiting = [cell.col async for cell in cells]
+        if len(waiting) > MAX_WAITING_CHANGES:
+            await self.run(owner, uid)
+            return
+        # The organizer learns at once whether a room is free, unless that would overtake another change.
+        is_alone = [each for each in waiting if each.startswith(_prefix(uid))] == [column]
+        if is_alone and not _is_much([replace(x, users=[], mailed=[]) for x in pending.letters]):
+            await self._book_rooms(owner, column, pending)
+        await self._common.jobs.schedule(SENDING, owner)
+
+    async def _complete(self, owner: str, column: bytes, pending: Pending) -> None:
+        problems: dict[str, str] = {}
+        if pending.former:
+            await self._reception.drop_invitation(
+                CalendarObject(pending.letters[0].data), pending.former
+            )
+        for number, letter in enumerate(pending.letters):
+            problems |= await self._deliver(pending, letter, f"{column.decode()}-{number}")
+        # The attendees have their copies now, so these get the answers of the rooms.
+        await self._book_rooms(owner, column, pending)
+        if problems:
+            await self._report(owner, column, pending, problems)
+        await self._common.table.delete(CALENDAR_ROWS.row(owner), column)
+
+    async def _book_rooms(self, owner: str, column: bytes, pending: Pending) -> None:
+        for letter in pending.letters:
+            for address, room in letter.rooms:
+                with suppress(NoSuchCollection):
+                    message = CalendarObject(letter.data)
+                    await self._book(owner, column, pending, message, address=address, room=room)
 
     async def _deliver(self, pending: Pending, letter: Letter, token: str) -> dict[str, str]:
         """Return the reasons by the addresses that were not reached."""
@@ -149,9 +189,8 @@ class Dispatch:
                     )
 
         await gather_limited(AT_ONCE, (to_user(*each) for each in letter.users))
-        for address in letter.mailed:
-            if problem := await self._mail(pending.actor, token, letter, message, address):
-                problems[address] = problem
+        if letter.mailed:
+            problems |= await self._mail(pending.actor, token, letter, message)
         return problems
 
     async def _notify(
@@ -191,20 +230,26 @@ class Dispatch:
         return texts.headline(news, event)[1]
 
     async def _mail(
-        self, actor: str, token: str, letter: Letter, message: CalendarObject, address: str
-    ) -> str:
-        event = message.components[0]
+        self, actor: str, token: str, letter: Letter, message: CalendarObject
+    ) -> dict[str, str]:
+        """Return the reasons by the addresses whose mail was refused."""
+        event, problems = message.components[0], {}
         author = event.get("ATTENDEE" if letter.news == "answered" else "ORGANIZER")
-        recipient = attendees(event).get(address) or event.get("ORGANIZER")
-        return await self._addresses.post.send(
-            actor,
-            f"{token}-{address}",
-            _named(author, address_of(author)),
-            _named(recipient, address),
-            subject=f"{texts.headline(letter.news, event)[0]} \N{EN DASH} {letter.when}",
-            text=texts.mail_text(letter.news, event, letter.when),
-            calendar=(message.calendar.word("METHOD"), message.data),
-        )
+        subject = f"{texts.headline(letter.news, event)[0]} \N{EN DASH} {letter.when}"
+        text, lines = texts.mail_text(letter.news, event, letter.when), attendees(event)
+        async for address in paced(self._common.environment, letter.mailed):
+            problem = await self._addresses.post.send(
+                actor,
+                f"{token}-{address}",
+                _named(author, address_of(author)),
+                _named(lines.get(address) or event.get("ORGANIZER"), address),
+                subject=subject,
+                text=text,
+                calendar=(message.calendar.word("METHOD"), message.data),
+            )
+            if problem:
+                problems[address] = problem
+        return problems
 
     async def _book(
         self,
@@ -278,6 +323,15 @@ async def _mark_failed(view: CalendarView, name: str, addresses: dict[str, str])
                 event.set(line.with_parameters(schedule_status=FAILED))
         content = CalendarObject.build(draft.calendar)
         await write_copy(view, name, content, item.notes, ignores_quota=True)
+
+
+def _is_much(letters: Sequence[Letter]) -> bool:
+    size = sum(each.copies * len(each.data) for each in letters)
+    return sum(each.copies for each in letters) > MAX_IN_REQUEST or size > MAX_BYTES_IN_REQUEST
+
+
+def _prefix(uid: str) -> bytes:
+    return _PREFIX + (_digest(uid).encode() if uid else b"")
 
 
 def _named(line: Property | None, address: str) -> NamedAddress:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
@@ -19,6 +20,16 @@ UNKNOWN: Final = "3.7"
 FAILED: Final = "5.1"
 COMMENT: Final = "X-RESPONSE-COMMENT"  # as Google writes it
 REPLY_STAMP: Final = "RECEIVED-DTSTAMP"  # as Thunderbird writes it
+_BOOKKEEPING: Final = (
+    "SCHEDULE-AGENT",
+    "SCHEDULE-STATUS",
+    "SCHEDULE-FORCE-SEND",
+    "MEMBER",
+    REPLY_STAMP,
+    COMMENT,
+)
+# Searching is much faster than rewriting, and each copy of a meeting has the lines of all attendees.
+_HAS_BOOKKEEPING: Final = re.compile(f";(?:{'|'.join(_BOOKKEEPING)})=", re.IGNORECASE)
 _PROBLEMS: Final = {
     UNKNOWN: "This address does not exist, or you cannot write to it.",
     FAILED: "The invitation could not be delivered.",
@@ -100,7 +111,6 @@ def without_bookkeeping(line: Property) -> Property:
 
     MEMBER would tell guests who is in a group.
     """
-    if line.name not in ("ATTENDEE", "ORGANIZER"):
+    if line.name not in ("ATTENDEE", "ORGANIZER") or not _HAS_BOOKKEEPING.search(line.parameters):
         return line
-    names = ("SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", REPLY_STAMP, COMMENT)
-    return line.with_parameters(**dict.fromkeys((*names, "MEMBER"), ""))
+    return line.with_parameters(**dict.fromkeys(_BOOKKEEPING, ""))

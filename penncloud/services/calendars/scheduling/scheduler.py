@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from math import inf
 from typing import Final
@@ -12,11 +12,11 @@ from twisted.logger import Logger
 
 from penncloud.platform.long_work import Pace
 from penncloud.services.calendars.calendars import Calendars
-from penncloud.services.calendars.components import Component, Property
+from penncloud.services.calendars.components import MAX_LINES, Component, Property
 from penncloud.services.calendars.fields import MAX_ATTENDEES, person_property
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling import outgoing, texts
-from penncloud.services.calendars.scheduling.addresses import Addresses, Post, Route
+from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Post, Route
 from penncloud.services.calendars.scheduling.availability import Availability
 from penncloud.services.calendars.scheduling.dispatch import (
     MAX_PENDING_BYTES,
@@ -67,7 +67,12 @@ from penncloud.services.calendars.view import (
     NotAllowed,
 )
 from penncloud.services.common import Common
-from penncloud.services.identity.collections import BadObject, NoSuchCollection, etag_of
+from penncloud.services.identity.collections import (
+    BadObject,
+    NoSuchCollection,
+    ObjectTooLarge,
+    etag_of,
+)
 from penncloud.store.table import Unavailable
 
 # Keys of `Item.notes`.
@@ -76,7 +81,7 @@ _FORMER: Final = "former-organizer"  # the address from which the present organi
 
 
 class TooManyAttendees(BadObject):
-    """The event has more than `MAX_ATTENDEES`, or its messages are too large."""
+    """The event has more than `MAX_ATTENDEES` besides its organizer, or its messages are too large."""
 
 
 class Scheduling:
@@ -172,7 +177,7 @@ class Scheduling:
             if INVITED in change.notes:
                 prefix = notification_prefix(content.uid)
                 await self._common.notifications.clear(change.view.owner, prefix)
-            await self.dispatch.run(change.view.owner, content.uid)
+            await self.dispatch.begin(change.view.owner, content.uid)
         except Unavailable as error:  # The change is stored, so the user must not repeat it.
             self._log.warn("invitations are left to a job: {error}", error=str(error))
 
@@ -187,8 +192,6 @@ class Scheduling:
                 own = evolve(view, user=item.notes.get(AUTHOR, view.user))
                 with suppress(NoSuchObject, TooManyAttendees):
                     await own.delete(item.name)
-        # Undelivered messages would be deleted with their owner.
-        await self.dispatch.run(view.owner)
 
     async def decline_all(self, view: CalendarView) -> None:
         """Decline and delete the coming invitations in a calendar whose owner leaves."""
@@ -260,7 +263,7 @@ class Scheduling:
         assert content is not None
         organizer, before = organizer_of(content), outgoing.invited(old)
         host = (await self.addresses.route(organizer, actor)).user
-        routes = await self._routes(actor, host, before, draft)
+        routes = await self._routes(actor, host, before, draft, organizer=organizer)
         own = {organizer, *(key for key, route in routes.items() if host and route.user == host)}
         is_over = all(self._is_over(each) for each in (old, draft) if each)
         if is_over and old is None:
@@ -300,7 +303,13 @@ class Scheduling:
         return [letter for letters in groups.values() for letter in letters]
 
     async def _routes(
-        self, actor: str, host: str, before: Mapping[str, object], draft: CalendarObject | None
+        self,
+        actor: str,
+        host: str,
+        before: Mapping[str, object],
+        draft: CalendarObject | None,
+        *,
+        organizer: str,
     ) -> dict[str, Route]:
         """Return the routes of all former and present attendees.
 
@@ -309,22 +318,19 @@ class Scheduling:
         routes: dict[str, Route] = {}
         for _ in ("as written", "with the members"):
             listed = outgoing.invited(draft)
-            if len(listed) > MAX_ATTENDEES:
-                raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
-            wanted = [*list(before)[:MAX_ATTENDEES], *listed]
+            _check_number(listed.keys() - {organizer})
+            wanted = [*list(before)[:MAX_LISTED], *listed]
             routes |= await self.addresses.routes(
                 {x: 0 for x in wanted if x not in routes}, actor, host
             )
+            lines = 0
             for event in draft.components if draft else ():
                 await self._describe(event, routes, before)
-        if (
-            len(
-                {x for each in listed for x in routes[each].users if routes[each].is_hidden}
-                - {host}
-            )
-            > MAX_ATTENDEES
-        ):
-            raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
+                # A short line with a group becomes hundreds, in each changed occurrence.
+                if (lines := lines + len(event.properties)) > MAX_LINES:
+                    raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
+        hidden = {x for each in listed if routes[each].is_hidden for x in routes[each].users}
+        _check_number(hidden - {host})
         # An address that its members have replaced stays only for those who need mail. If it was stored,
         # it was hidden then, and they have their copies through it.
         return {
@@ -336,7 +342,9 @@ class Scheduling:
     async def _describe(
         self, event: Component, routes: Mapping[str, Route], before: Mapping[str, object]
     ) -> None:
-        for address, line in attendees(event).items():
+        lines = attendees(event)
+        known = {routes[each].user for each in lines if each in routes}
+        for address, line in lines.items():
             route = routes.get(address)
             if not route or not is_served(line):
                 continue
@@ -344,13 +352,13 @@ class Scheduling:
                 kind = "ROOM" if route.room.kind == "room" else "RESOURCE"
                 set_attendees(event, [address], cn=route.room.title, cutype=kind)
             elif route.members and not (route.is_mailed and address in before):
-                present = attendees(event)
-                known = {routes[each].user for each in present if each in routes}
-                people = await self._common.people.get_many(route.users[: MAX_ATTENDEES + 1])
+                new = {x: self.addresses.main(x) for x in route.users if x not in known}
+                known.update(new)
+                people = await self._common.people.get_many(list(new)[:MAX_LISTED])
                 event.properties += [
                     new_attendee(main, people[user].full_name, member=line.value)
-                    for user in route.users
-                    if user not in known and (main := self.addresses.main(user)) not in present
+                    for user, main in new.items()
+                    if main not in lines
                 ]
                 if not route.is_mailed:
                     event.properties.remove(line)
@@ -385,6 +393,11 @@ class Scheduling:
     def _is_over(self, content: CalendarObject) -> bool:
         """An app that uploads an old calendar must not send mail about every past meeting."""
         return content.bounds[1] < self._common.environment.now() - DAY_S
+
+
+def _check_number(guests: Collection[str]) -> None:
+    if len(guests) > MAX_ATTENDEES:
+        raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
 
 
 def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
