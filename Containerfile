@@ -13,7 +13,7 @@ RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python3-venv
 COPY . /source
 RUN python3 -m venv /opt/penncloud \
-    && /opt/penncloud/bin/pip install --no-cache-dir /source \
+    && /opt/penncloud/bin/pip install --no-cache-dir -c /source/penncloud/constraints.txt /source \
     && /opt/penncloud/bin/pip uninstall --yes pip
 
 FROM system

@@ -19,12 +19,17 @@ if ! dpkg-query -W -f '${Status}\n' python3-venv chrony polkitd 2>/dev/null | gr
     apt_get update
     apt_get install --no-install-recommends python3-venv chrony polkitd dbus ca-certificates
 fi
-[ -x /opt/penncloud/bin/pip ] || python3 -m venv /opt/penncloud
+[ -x /opt/penncloud/bin/pip ] || python3 -P -m venv /opt/penncloud
 install -d -m 755 /etc/penncloud
 install -d -m 755 /etc/penncloud/tls
 
 if [ $# -gt 0 ]; then
-    /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --upgrade "$1"
+    unpacked=$(mktemp -d)
+    trap 'rm -rf "$unpacked"' EXIT
+    python3 -P -m zipfile --extract "$1" "$unpacked"
+    constraints=$unpacked/penncloud/constraints.txt
+    touch "$constraints" # Wheels up to 0.4 have none.
+    /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --upgrade -c "$constraints" "$1"
     # pip skips a wheel whose version is installed, even if its code is different.
     /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --force-reinstall --no-deps "$1"
 fi

@@ -9,7 +9,7 @@ status_has() { penncloud status --json | python -c "import json, sys; sys.exit(n
 scripts/simulate --scenario raft --seeds 1 --jobs 1 --until 1
 scripts/torture --help
 source .venv/bin/activate
-pip install -e '.[ec2]'
+pip install -c penncloud/constraints.txt -e '.[ec2]'
 
 scripts/up --single --detach --data=single
 penncloud down --data=single

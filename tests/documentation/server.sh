@@ -8,15 +8,16 @@ without_dns() { "$@" | grep 'The cloud is at https://cloud.example.org/'; }
 python3 -m twisted --log-level=error dns --hosts-file=/dev/null &
 
 python3 -m venv /opt/penncloud
-/opt/penncloud/bin/pip install .
+/opt/penncloud/bin/pip install -c penncloud/constraints.txt .
 ln -s /opt/penncloud/bin/penncloud /usr/local/bin/
-/opt/penncloud/bin/pip install 'psycopg[binary]'
+/opt/penncloud/bin/pip install -c penncloud/constraints.txt 'psycopg[binary]'
 # pip would install this program with Twisted.
 printf '#!/opt/penncloud/bin/python\nfrom twisted.scripts.twistd import run\nrun()\n' >/opt/penncloud/bin/twistd
 chmod +x /opt/penncloud/bin/twistd
 rm -rf build
 ln -s /opt/penncloud/bin/pip /usr/local/bin/
 pip wheel --no-deps --wheel-dir dist .
+cp penncloud/constraints.txt dist
 cd dist
 
 # One small machine
@@ -61,7 +62,7 @@ sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/running/cluster.md 
     -e '/^\[coordinator\]/a expect_storage = 1' \
     -e '/^\[http\]/a workers = 0\nlog_slower_ms = 0' >/etc/penncloud/penncloud.toml
 /opt/penncloud/bin/pip uninstall --yes penncloud
-/opt/penncloud/bin/pip install penncloud-*.whl
+/opt/penncloud/bin/pip install -c constraints.txt penncloud-*.whl
 /opt/penncloud/bin/penncloud install --config /etc/penncloud/penncloud.toml --now
 for role in coordinator storage http smtp lb agent; do eventually systemctl is-active penncloud-$role; done
 penncloud status --config /etc/penncloud/penncloud.toml --tls-dir ~/admin

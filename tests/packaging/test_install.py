@@ -70,7 +70,9 @@ def files_below(directory: Path) -> set[str]:
     }
 
 
-class InstallTests(SynchronousTestCase):
+class SourceCase(SynchronousTestCase):
+    """Has a copy of the checkout in `source`, because builds write into it."""
+
     def setUp(self) -> None:
         self.work = Path(tempfile.mkdtemp(prefix="penncloud-packaging-"))
         self.addCleanup(shutil.rmtree, self.work)
@@ -83,6 +85,8 @@ class InstallTests(SynchronousTestCase):
         for name in FILES:
             shutil.copy(ROOT / name, self.source / name)
 
+
+class InstallTests(SourceCase):
     def install(self, name: str, *what: str | Path) -> Path:
         """Install the package in a new virtual environment, and return its directory."""
         place = self.work / name
@@ -109,6 +113,7 @@ class InstallTests(SynchronousTestCase):
     def check(self, place: Path, package_root: Path, static: Path) -> None:
         found = json.loads(run(place / "bin/python", "-P", "-c", _PROBE, cwd=self.work))
         self.assertTrue(Path(found["package"]).is_relative_to(package_root), found["package"])
+        self.assertTrue((Path(found["package"]).parents[1] / "constraints.txt").is_file())
         self.assertEqual(set(found["roles"]), ROLES)
         self.assertTrue(Path(found["static"]).is_relative_to(static), found["static"])
         self.assertEqual(files_below(Path(found["static"])), files_below(ROOT / "static"))
@@ -166,6 +171,22 @@ class InstallTests(SynchronousTestCase):
             npm_config_prefer_offline="true",
         )
         self.assertEqual(library.read_bytes(), content)
+
+    def test_a_library_that_git_has_deleted_is_installed_again(self):
+        if not shutil.which("npm"):
+            self.skipTest("npm is not installed")
+        shutil.copytree(ROOT / "scripts", self.source / "scripts")
+        ask = ("bash", "-c", "source scripts/_venv.sh; has_browser_libraries || echo missing")
+        (self.source / "static/vendor/squire/squire.mjs").unlink()
+        self.assertEqual(run(*ask, cwd=self.source), "missing\n")
+        run(
+            sys.executable,
+            "setup.py",
+            "--version",
+            cwd=self.source,
+            npm_config_prefer_offline="true",
+        )
+        self.assertEqual(run(*ask, cwd=self.source), "")
 
     def test_node_is_a_build_requirement_only_without_npm_and_libraries(self):
         ask = "from setuptools import build_meta; print(build_meta.get_requires_for_build_wheel())"

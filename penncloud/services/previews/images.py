@@ -8,7 +8,6 @@ This code runs only in `render_child`, because files can exploit errors in the l
 from __future__ import annotations
 
 import copy
-import sys
 from collections.abc import Callable
 from io import BytesIO
 from typing import Any, Final
@@ -26,6 +25,7 @@ from PIL import (
 # Nothing can be imported later, so load the formats now, and what the one for GIF needs.
 Image.preinit()
 _MODULES: Final = (copy, AvifImagePlugin, MpoImagePlugin, TiffImagePlugin, WebPImagePlugin)
+AvifImagePlugin.DEFAULT_MAX_THREADS = 1  # a confined process cannot start threads
 
 # In pixels. Tiles on the files page are half as large, for screens with high density.
 _THUMBNAIL: Final = (480, 360)
@@ -70,11 +70,7 @@ def load_renderer(
 
         return lambda content: _render_page(_open_pdf(pypdfium2, content), kind != "picture")
     if head[4:8] == b"ftyp":
-        # Two builds of one library. The smaller one has no wheels for later versions of Python.
-        if sys.version_info < (3, 15):
-            import pi_heif as heif
-        else:
-            import pillow_heif as heif
+        import pillow_heif as heif
 
         heif.register_heif_opener()
         heif.options.DECODE_THREADS = 0  # no threads, also not for the tiles of a large photo

@@ -12,6 +12,7 @@ from twisted.internet.defer import maybeDeferred
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.libraries import LOCK
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.directory import DEADLINE_S, CoordinatorClient
 from penncloud.store.client.snapshot import ClusterSnapshot, Snapshot
@@ -57,9 +58,8 @@ def _explain_missing_package(package: str) -> Iterator[None]:
     try:
         yield
     except ImportError as error:
-        raise ConfigurationError(
-            f"[store] needs another package: run `{sys.executable} -m pip install '{package}'`"
-        ) from error
+        command = f"{sys.executable} -m pip install '{package}' -c {LOCK}"
+        raise ConfigurationError(f"[store] needs another package: run `{command}`") from error
 
 
 async def check_store(environment: Environment, cluster: Cluster) -> None:
