@@ -6,6 +6,7 @@ with `penncloud_` and end in their unit or `_total`. Labels never contain user n
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from prometheus_client.metrics_core import Metric
 from twisted.web.resource import Resource
 from twisted.web.server import Request, Site
 
+from penncloud.platform.libraries import outdated_libraries
 from penncloud.platform.resources import version
 
 # The buckets of `penncloud_http_wait_seconds`. The stored history of the graphs has them, too.
@@ -31,7 +33,7 @@ WAIT_BOUNDS_MS: Final = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 1
 
 
 def process_registry(now: Callable[[], float]) -> CollectorRegistry:
-    """Return a registry with general metrics of the process, its version and clock."""
+    """Return a registry with general metrics of the process, its version, libraries and clock."""
     registry = CollectorRegistry()
     clock = Gauge("penncloud_clock_seconds", "Wall clock, in Unix time.", registry=registry)
     clock.set_function(now)
@@ -39,6 +41,11 @@ def process_registry(now: Callable[[], float]) -> CollectorRegistry:
     start.set(now())
     info = Info("penncloud_build", "The running program.", registry=registry)
     info.info({"version": version()})
+    # Read once, because a process keeps its libraries until it restarts.
+    outdated = outdated_libraries(sys.path)
+    text = "Libraries that are older than the tested versions."
+    libraries = Gauge("penncloud_outdated_libraries", text, ["names"], registry=registry)
+    libraries.labels(",".join(outdated)).set(len(outdated))
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
     GCCollector(registry=registry)

@@ -44,7 +44,7 @@ _CERTIFICATES: Final = {
 
 
 def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Finding]:
-    """Check readiness, disk space, clocks, versions and open files."""
+    """Check readiness, disk space, clocks, versions, libraries and open files."""
     findings = []
     for report in reports:
         if report.error:
@@ -68,6 +68,7 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         *findings,
         _check_clocks(complete),
         _check_versions(complete, own_version),
+        *_check_libraries(complete),
         *_check_open_files(complete),
     ]
 
@@ -89,6 +90,20 @@ def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Findin
     text = ", ".join(f"{report.id}: {report.version or 'unknown'}" for report in different)
     advice = "upgrade all hosts, one after the other"
     return Finding("warn", "versions", f"{text}; this host: {own_version}", advice)
+
+
+def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    servers: dict[str, list[str]] = {}
+    for report in reports:
+        if names := report.info("penncloud_outdated_libraries").get("names"):
+            servers.setdefault(names.replace(",", ", "), []).append(report.id)
+    if servers:
+        text = "; ".join(f"{names} on {', '.join(ids)}" for names, ids in servers.items())
+        advice = (
+            "update them on these machines with `pip install -c penncloud/constraints.txt LIBRARY...`"
+            " in PennCloud's checkout and environment, and restart the servers"
+        )
+        yield Finding("warn", "libraries", f"older than the tested versions: {text}", advice)
 
 
 def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
