@@ -35,7 +35,7 @@ def test_suite():
             journeys.append(test)
         else:
             (waiting if test.id().startswith(_WAITING + _WITH_S3) else others).append(test)
-    journeys.sort(key=lambda test: not getattr(test, "needs_replicas", False))
+    journeys.sort(key=lambda test: getattr(test, "store", "") != "replicas")
     waiting.sort(key=lambda test: test.id().startswith(_WITH_S3))
     placed = list(enumerate(others))
     step = _SHARE * len(others) / len(waiting)

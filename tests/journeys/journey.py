@@ -24,15 +24,16 @@ class Journey(SynchronousTestCase):
     # Chromium's headless shell lacks some features, such as notifications.
     needs_full_browser = False
     service_workers = "block"  # or "allow"
-    # Three coordinators and storage servers instead of one each. There are always two frontends.
-    needs_replicas = False
+    # "small" has one coordinator and storage server, "replicas" three each, and "postgres" a database and
+    # a bucket instead. There are always two frontends.
+    store = "small"
 
     def setUp(self) -> None:
         chromium = find_chromium()
         if chromium is None:
             raise SkipTest("no chromium on this machine (apt install chromium)")
         expect.set_options(timeout=PATIENCE_MS)
-        SHARED.acquire(chromium, needs_replicas=self.needs_replicas)
+        SHARED.acquire(chromium, self.store)
         self.addCleanup(SHARED.release)
 
     @property

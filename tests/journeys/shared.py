@@ -18,6 +18,7 @@ import msgspec
 
 from penncloud.services.mail.queue import Item, row_of, waiting_column
 from tests.journeys.browser import Chromium
+from tests.processes import postgres, s3_server
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 
 _IDLE_TIMEOUT_S: Final = 20.0
@@ -41,6 +42,15 @@ class VisitedCluster(RunningCluster):
         self.penncloud("kv", "put", row, waiting_column(item).decode(), stdin=b"")
 
 
+def _options(store):
+    if store != "postgres":
+        return () if store == "replicas" else WITHOUT_REPLICAS
+    return (
+        f"--set=store.url={postgres.shared_server().create_database()}",
+        f"--set=store.blobs={s3_server.shared_server().create_bucket('cloud')}",
+    )
+
+
 class SharedServers:
     """`cluster` and `browser` are available between `acquire` and `release`."""
 
@@ -50,7 +60,7 @@ class SharedServers:
         self._idle_timer: threading.Timer | None = None
         self._cluster: VisitedCluster | None = None
         self._browser: Chromium | None = None
-        self._has_replicas = False
+        self._store = ""
         atexit.register(self.stop)
 
     @property
@@ -63,18 +73,17 @@ class SharedServers:
         assert self._browser is not None
         return self._browser
 
-    def acquire(self, chromium: str, *, needs_replicas: bool) -> None:
-        """Start cluster and browser if necessary. `chromium` is the browser's executable."""
+    def acquire(self, chromium: str, store: str) -> None:
+        """Start cluster and browser if necessary. `chromium` is an executable. See `Journey.store`."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
-        if needs_replicas != self._has_replicas:
+        if store != self._store:
             self.stop()
-            self._has_replicas = needs_replicas
+            self._store = store
         with self._lock:
             if self._cluster is None:
                 self._root = Path(tempfile.mkdtemp(prefix="penncloud-journeys-"))
-                options = () if needs_replicas else WITHOUT_REPLICAS
-                self._cluster = VisitedCluster(str(self._root / "data"), options)
+                self._cluster = VisitedCluster(str(self._root / "data"), _options(store))
                 self._cluster.start()
         if self._browser is None:
             self._browser = Chromium(chromium)

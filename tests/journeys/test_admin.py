@@ -17,7 +17,7 @@ from tests.waiting import PATIENCE_S, wait_until
 class ServersJourney(Journey):
     """Stopping and starting the servers of the store."""
 
-    needs_replicas = True
+    store = "replicas"
 
     def test_servers_are_shown_and_a_storage_server_is_stopped_and_started(self) -> None:
         """The console works while a storage server with the administrator's own account is stopped."""

@@ -1,0 +1,31 @@
+"""The devices for push messages. Chromium subscribes only at Google, so the test posts a subscription."""
+
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from playwright.sync_api import expect
+
+from penncloud.services.base import base64url
+from tests.journeys.journey import PASSWORD, Journey
+
+_SUBSCRIBE = """async (subscription) => {
+  const script = document.querySelector("script[src$='push-switch.js']");
+  const { postJson } = await import(new URL("../http.js", script.src));
+  await postJson("/account/push", subscription);
+}"""
+
+
+class PushJourney(Journey):
+    def test_a_lost_device_is_removed_on_another_one(self):
+        phone, laptop = self.new_user("pushkin"), self.new_visitor("laptop")
+        self.log_in(laptop, "pushkin", PASSWORD)
+        key = ec.generate_private_key(ec.SECP256R1()).public_key()
+        point = key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+        keys = {"p256dh": base64url.encode(point), "auth": base64url.encode(bytes(16))}
+        phone.page.goto(f"{self.cluster.url}account/push")
+        phone.page.evaluate(_SUBSCRIBE, {"endpoint": "https://push.invalid/1", "keys": keys})
+
+        laptop.page.goto(f"{self.cluster.url}account/push")
+        expect(laptop.page.get_by_text("through push.invalid")).to_be_visible()
+        self.check_page(laptop)
+        laptop.page.get_by_role("button", name="Remove").click()
+        expect(laptop.page.get_by_text("No device gets push messages.")).to_be_visible()
