@@ -37,6 +37,7 @@ _CAUSE: Final = re.compile(
     rb"(?im)^(?:final-recipient|diagnostic-code|x-failed-recipients):.*(?:\n[ \t].*){0,5}"
 )
 _MAIL_SYSTEM: Final = re.compile(r"(?i)mailer-daemon|postmaster")
+_BOUNCE_SUBJECT: Final = re.compile(r"(?i)undeliver|returned mail|(mail )?delivery fail|failure")
 
 
 @frozen
@@ -173,7 +174,7 @@ def _reports_failure(head: bytes, summary: Summary) -> bool:
     """Tell bounces from warnings and automatic replies. Not all servers use the format of RFC 3464."""
     if actions := {each.lower() for each in _ACTION.findall(head)}:
         return b"failed" in actions
-    return _MAIL_SYSTEM.search(summary.sender) is not None
+    return bool(_MAIL_SYSTEM.search(summary.sender) or _BOUNCE_SUBJECT.match(summary.subject))
 
 
 def _token(*parts: str) -> str:

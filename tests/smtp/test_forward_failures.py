@@ -138,6 +138,11 @@ class LaterBounceTests(FailureCase):
         self.assertEqual(await self.sent(), [])
         self.assertEqual(await self.counts("bob"), [2])
 
+    async def test_bounce_in_free_form(self):
+        message = letter("noreply@far.org", f"Undeliverable: {SECRET}")
+        await self.receive(await self.return_address(), sender="", message=message)
+        self.assert_discreet(*await self.reports())
+
     async def test_warnings_and_automatic_replies_end_in_the_mailbox(self):
         address = await self.return_address()
         await self.receive(address.upper(), sender="", message=bounce("delayed"))
