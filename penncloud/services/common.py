@@ -119,6 +119,7 @@ class Common:
         self.search = Search(environment, self.features)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.user_admin = UserAdministration(
+            table,
             self.accounts,
             self.authenticator,
             self.groups,

@@ -301,6 +301,14 @@ class FormerAdministratorTests(RevocationCase):
     async def test_revocation_ends_links_and_invitations(self):
         await self.check_all_ends(lambda admin: admin.revoke("admin", "grace"))
 
+    async def test_late_requests_get_no_link(self):
+        admin, account = self.cloud.user_admin, await self.cloud.accounts.get("admin")
+        await self.revoke("admin")
+        await raised(
+            AccessChanged, admin.create_reset_link("admin", "admin", "", requester=account)
+        )
+        await raised(AccessChanged, admin.invite("admin", "", "", account))
+
     async def test_invitation_ends_without_a_cleanup(self):
         await self.cloud.user_admin.invite("admin", "", "")
         await self.cloud.accounts.set_enabled("admin", False)

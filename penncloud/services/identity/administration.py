@@ -32,8 +32,10 @@ from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import Person, ProfileChange, check_full_name
 from penncloud.services.identity.quotas import Quotas, Usage
+from penncloud.services.identity.requesters import Requester, account_for
 from penncloud.services.identity.revocation import Revocations, Revoked
 from penncloud.services.identity.ways_in import WaysIn
+from penncloud.store.table import Table
 
 _CONCURRENT_READS: Final = 50
 _NAMES_IN_ENTRY: Final = 50
@@ -154,6 +156,7 @@ class UserDetails:
 class UserAdministration:
     """Methods raise Unavailable, and the errors of the method of `Accounts` or `Groups` that they call."""
 
+    _table: Table
     _accounts: Accounts
     _authenticator: Authenticator
     _groups: Groups
@@ -264,7 +267,13 @@ class UserAdministration:
         return password
 
     async def create_reset_link(
-        self, actor: str, name: str, cloud_url: str, *, revokes: bool = False
+        self,
+        actor: str,
+        name: str,
+        cloud_url: str,
+        *,
+        revokes: bool = False,
+        requester: Requester = None,
     ) -> str:
         """Return a link with which a user can choose a new password.
 
@@ -275,13 +284,22 @@ class UserAdministration:
             await self.revoke(actor, name)
         token = await self._accounts.create_reset_token(name, actor, revokes=revokes)
         await self._audit.record(actor, "reset password", name)
+        await self._check_still_logged_in(requester)
         return reset_link(cloud_url, name, token)
 
-    async def invite(self, actor: str, note: str, cloud_url: str) -> str:
+    async def invite(
+        self, actor: str, note: str, cloud_url: str, requester: Requester = None
+    ) -> str:
         """Return a link with which one person can create an account."""
         token = await self._invitations.create(actor, note)
         await self._audit.record(actor, "invite", note)
+        await self._check_still_logged_in(requester)
         return _link(cloud_url, "signup", invitation=token)
+
+    async def _check_still_logged_in(self, requester: Requester) -> None:
+        """Raise AccessChanged, so that a link which a revocation has missed is shown to nobody."""
+        if requester is not None:
+            await account_for(self._table, requester.name, requester)
 
     async def set_groups(self, actor: str, user: str, groups: Collection[str]) -> None:
         await self._groups.set_groups(user, groups)

@@ -51,7 +51,7 @@ class WaysIn:
         user: str,
         title: str,
         page: str,
-        text: str = "Not yours? Remove it here, and change your password.",
+        text: str = "Not yours? Open this to remove it, and change your password.",
         *,
         place: str = "account",
         alerts: bool = True,
@@ -100,6 +100,6 @@ class WaysIn:
     async def create_recovery_codes(self, session: Session) -> list[str]:
         """See `TwoFactor.create_recovery_codes`."""
         codes = await self._two_factor.create_recovery_codes(session.name, session)
-        text = "Not yours? Replace them here, and change your password."
+        text = "Not yours? Open this to replace them, and change your password."
         await self.announce(session.name, "New recovery codes", _FACTORS_PAGE, text)
         return codes

@@ -107,7 +107,7 @@ class UserPages(AdminPages):
         """Show a new invitation link. It is not shown again."""
         note = request.form().text("note", "")
         link = await self._cloud.user_admin.invite(
-            request.login.name, note, self._context.config.lb_url
+            request.login.name, note, self._context.config.lb_url, request.login
         )
         return await self.new(request, link=link)
 
@@ -170,5 +170,6 @@ class UserPages(AdminPages):
             name,
             self._context.config.lb_url,
             revokes=bool(request.form().text("revoke", "")),
+            requester=request.login,
         )
         return await self.user(request, name, link=link)

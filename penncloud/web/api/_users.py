@@ -145,7 +145,10 @@ async def revoke_user(call: Call, name: Name) -> Revoked:
 async def create_reset_link(call: Call, name: Name) -> ResetLink:
     """Create a link with which a user can choose a new password within a day."""
     admin, cloud_url = call.cloud.user_admin, call.context.config.lb_url
-    return ResetLink(await admin.create_reset_link(call.user, call.name(name), cloud_url))
+    url = await admin.create_reset_link(
+        call.user, call.name(name), cloud_url, requester=call.rights.account
+    )
+    return ResetLink(url)
 
 
 @api.route("POST", "/users/{name}/reset-two-factor", NO_SUCH_USER, _OWN_ACCOUNT, _LEAVING)
