@@ -32,6 +32,7 @@ def with_cloud(
                 directory.start()
                 stack.push_async_callback(directory.stop)
             cloud = Cloud(table, environment, cluster, directory=directory)
+            stack.push_async_callback(cloud.stop)
             await cloud.migrations.check()
             return await command(cloud)
 

@@ -73,8 +73,8 @@ def run(arguments: argparse.Namespace) -> int:
     async def examine(table: Table, environment: Environment) -> int:
         directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)
         directory.start()
+        cloud = Cloud(table, environment, cluster, directory=directory)
         try:
-            cloud = Cloud(table, environment, cluster, directory=directory)
             health = Health(cloud, Checks(cloud, http, smtp))
             if arguments.accept is not None:
                 print(f"Accepted {', '.join(await health.accept(actor(), arguments.accept))}")
@@ -85,6 +85,7 @@ def run(arguments: argparse.Namespace) -> int:
             own = _check_host(environment, arguments, cluster, configuration)
             status, ports = await both(health.status(), _check_ports(environment, health.checks))
         finally:
+            await cloud.stop()
             await directory.stop()
         status = status.including([*ports, *own])
         _print(status, arguments.json)

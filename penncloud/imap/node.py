@@ -120,4 +120,5 @@ class ImapNode:
         await self._connections.stop()
         if self._registration is not None:
             await self._registration.stop()
+        await self.cloud.stop()
         await maybeDeferred(self._table.stop)

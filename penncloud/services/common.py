@@ -10,6 +10,7 @@ from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.environment import Environment
 from penncloud.rpc.registration import new_incarnation
 from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.job_administration import JobAdministration
@@ -144,6 +145,10 @@ class Common:
                 cluster.domains,
             ),
         ]
+
+    async def stop(self) -> None:
+        """Store the audit entries that still wait, within a time limit. Call it before the table stops."""
+        await both(self.audit.stop(), self.authenticator.logins.stop())
 
     def through(self, table: Table) -> Common:
         """Return the same services, of which `table`, `grants` and `quotas` use a view of the table."""

@@ -260,6 +260,7 @@ class SmtpNode:
         await self._runner.stop()
         if self._registration is not None:
             await self._registration.stop()
+        await self.cloud.stop()
         await maybeDeferred(self._table.stop)
 
 

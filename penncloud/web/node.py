@@ -159,6 +159,7 @@ class HttpNode:
         if self._registration is not None:
             await self._registration.stop()
         await self._server.stop()
+        await self.cloud.stop()
         await self._backend.stop()
 
     def _use_coordinators(self, addresses: Sequence[str]) -> None:

@@ -209,3 +209,4 @@ class SiteServer:
         self.context.cloud.presence.stop()
         self.context.events.end()
         await self.site.end(timeout_s, keep_idle=keep_idle)
+        await self.context.cloud.stop()

@@ -170,6 +170,7 @@ class Frontend:
         self.context.cloud.presence.stop()
         self.context.events.end()
         await self.site.end()
+        await self.context.cloud.stop()
 
 
 def start_frontend(
