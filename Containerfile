@@ -5,7 +5,7 @@ ARG BASE=debian:12-slim
 
 FROM ${BASE} AS system
 RUN apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates python3 \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates libseccomp2 python3 \
     && apt-get clean && rm -rf /var/lib/apt/lists/*
 
 FROM system AS build

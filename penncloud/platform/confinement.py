@@ -50,9 +50,10 @@ _TCP_SINCE, _SCOPES_SINCE = 4, 6
 _libc: Final = ctypes.CDLL(None, use_errno=True)
 
 
-def mechanisms() -> dict[str, bool]:
-    """Return whether this process and its children can use each mechanism. This confines nothing."""
-    return {"landlock": _landlock_version() > 0, "seccomp": _seccomp_library() is not None}
+def missing_mechanisms() -> list[str]:
+    """Return the names of those that this process and its children cannot use. This confines nothing."""
+    usable = {"Landlock": _landlock_version() > 0, "seccomp": _seccomp_library() is not None}
+    return [name for name, is_usable in usable.items() if not is_usable]
 
 
 def confine(readable: Sequence[str] = (), *, needs_threads: bool = False) -> None:

@@ -9,11 +9,12 @@ from urllib.parse import urlsplit
 
 from argon2 import PasswordHasher
 from attrs import frozen
-from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 
 from penncloud.platform.config import Cluster, Http, Role
+from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.listening import accept_from, listen, port_of
@@ -121,6 +122,7 @@ class SiteServer:
         self._reactor = environment.reactor
         self._credentials = environment.credentials
         self._role = role
+        _report_confinement(registry)
         statics = Statics(static_dir())
         cloud = Cloud(
             backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
@@ -210,3 +212,10 @@ class SiteServer:
         self.context.events.end()
         await self.site.end(timeout_s, keep_idle=keep_idle)
         await self.context.cloud.stop()
+
+
+def _report_confinement(registry: CollectorRegistry) -> None:
+    missing = missing_mechanisms()
+    text = "Mechanisms with which the decoders of files cannot be confined here."
+    gauge = Gauge("penncloud_http_missing_confinement", text, ["names"], registry=registry)
+    gauge.labels(",".join(missing)).set(len(missing))

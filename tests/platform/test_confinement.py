@@ -6,7 +6,7 @@ from pathlib import Path
 from PIL import Image
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.confinement import mechanisms
+from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.python_children import python_command
 from tests.platform.confined_child import attempts
 from tests.processes.cluster import program_environment
@@ -23,7 +23,7 @@ def words_request(extension, content):
 
 
 class ConfinementTests(SynchronousTestCase):
-    skip = None if all(mechanisms().values()) else "this system lacks Landlock or seccomp"
+    skip = "this system lacks Landlock or seccomp" if missing_mechanisms() else None
 
     def possible_calls(self, how, content=b""):
         folder = Path(self.mktemp()).absolute()

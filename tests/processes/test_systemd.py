@@ -6,13 +6,19 @@ import json
 import shutil
 import signal
 from collections.abc import Callable
+from io import BytesIO
 
+import pillow_heif
+from PIL import Image
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
+from penncloud.platform import confinement
+from tests.platform.test_confinement import picture
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
+from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
 ROLES = ("coordinator", "storage", "http", "smtp", "lb")
@@ -112,11 +118,38 @@ class SystemdTests(SynchronousTestCase):
             lambda: "configuration reloaded" in machine.journal("penncloud-single"),
             "the configuration is reloaded",
         )
+        self.check_decoders(data, first)
         machine.run("systemctl", "stop", "penncloud.target")
         self.wait_until(lambda: self.state("single") == "inactive", "the cloud is stopped")
         self.assertEqual(machine.show("penncloud-single", "Result"), "success")
         # The service could not read the files that root would create.
         self.assertIn("systemctl start penncloud-single", machine.run(*up, expect=2).stderr)
+
+    def check_decoders(self, data, port):
+        """Decoders work without root, also under a unit of 0.4, which does not allow Landlock."""
+        machine, ann = self.machine, User(f"http://localhost:{port}", "ann", timeout_s=PATIENCE_S)
+
+        def wait_for_pages():
+            self.wait_until(lambda: ann.request("GET", "/login").status == 200, "pages are served")
+
+        def check(name):
+            photo = BytesIO()
+            pillow_heif.from_pillow(Image.new("RGB", (64, 64))).save(photo)
+            files = {"heic": photo.getvalue(), "avif": picture("AVIF"), "pdf": picture("PDF")}
+            for extension, content in files.items():
+                ann.upload(f"{name}.{extension}", content)
+                self.assertIn(b"WEBP", ann.get(f"/files/{name}.{extension}?thumbnail=1"))
+            return machine.run("penncloud", "doctor", f"--data={data}", expect=None).stdout
+
+        wait_for_pages()
+        ann.sign_up("ann's password")
+        self.assertEqual("decoded without" in check("new"), bool(confinement.missing_mechanisms()))
+        drop_in = "/etc/systemd/system/penncloud-single.service.d/old.conf"
+        machine.write(drop_in, f"[Service]\nSystemCallFilter=~{confinement.SYSTEM_CALLS}\n")
+        machine.run("systemctl", "daemon-reload")
+        machine.run("systemctl", "restart", "penncloud-single", timeout_s=PATIENCE_S)
+        wait_for_pages()
+        self.assertIn("decoded without Landlock", check("old"))
 
     def check_journal(self) -> None:
         """Log entries are JSON objects, and the journal has their priority."""

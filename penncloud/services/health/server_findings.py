@@ -44,7 +44,7 @@ _CERTIFICATES: Final = {
 
 
 def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Finding]:
-    """Check readiness, disk space, clocks, versions, libraries and open files."""
+    """Check readiness, disk space, clocks, versions, libraries, confinement and open files."""
     findings = []
     for report in reports:
         if report.error:
@@ -69,6 +69,7 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         _check_clocks(complete),
         _check_versions(complete, own_version),
         *_check_libraries(complete),
+        *_check_confinement(complete),
         *_check_open_files(complete),
     ]
 
@@ -92,13 +93,26 @@ def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Findin
     return Finding("warn", "versions", f"{text}; this host: {own_version}", advice)
 
 
-def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+def _names_by_server(reports: Sequence[ServerReport], metric: str) -> str:
+    """Return a text that tells which servers have which `names` in a metric, or ""."""
     servers: dict[str, list[str]] = {}
     for report in reports:
-        if names := report.info("penncloud_outdated_libraries").get("names"):
+        if names := report.info(metric).get("names"):
             servers.setdefault(names.replace(",", ", "), []).append(report.id)
-    if servers:
-        text = "; ".join(f"{names} on {', '.join(ids)}" for names, ids in servers.items())
+    return "; ".join(f"{names} on {', '.join(ids)}" for names, ids in servers.items())
+
+
+def _check_confinement(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    if text := _names_by_server(reports, "penncloud_http_missing_confinement"):
+        advice = (
+            "Landlock needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and seccomp the package"
+            " libseccomp2. With systemd, run `penncloud install` again, so that the units allow both"
+        )
+        yield Finding("warn", "decoders", f"files are decoded without {text}", advice)
+
+
+def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    if text := _names_by_server(reports, "penncloud_outdated_libraries"):
         advice = (
             "update them on these machines with `pip install -c penncloud/constraints.txt LIBRARY...`"
             " in PennCloud's checkout and environment, and restart the servers"
