@@ -1,0 +1,191 @@
+"""Tries rows, and compares what happens with what the table says."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cache
+
+from attrs import evolve, frozen
+
+from tests.rights.rows import FEATURES, THINGS
+from tests.rights.servers import Servers
+from tests.rights.table import (
+    ANONYMOUS,
+    ANYBODY,
+    APP,
+    DISABLED,
+    EDITOR,
+    LINK,
+    PASSWORD_SCOPES,
+    READ,
+    USERS,
+    VISIT,
+    WITHOUT_LOGIN,
+    Proof,
+    Row,
+    Thing,
+)
+from tests.rights.ways import Answer, begin
+from tests.rights.world import World
+
+# Kinds of rows in the store that a refused login writes.
+_LOGIN_RECORDS = frozenset({"throttle", "audit-failures", "audit-logins"})
+# Kinds of rows that a user writes with their own data, although they do not have that user's name.
+_UNOWNED = _LOGIN_RECORDS | {"audit", "jobs", "blob", "preview", "message", "mail-intents"}
+_UNOWNED |= {"presence", "people", "push-key"}
+
+
+@cache
+def world() -> World:
+    return World(FEATURES)
+
+
+@frozen
+class _Attempt:
+    """One cell of the table."""
+
+    thing: Thing
+    row: Row
+    role: str
+    taken: str = ""
+
+    @property
+    def is_allowed(self) -> bool:
+        if self.role == APP and self.row.scope not in PASSWORD_SCOPES:
+            return False
+        return self.role in self.thing.roles(self.row.may)
+
+    def begin(self, servers: Servers):
+        login = world().login(self.role, self.thing, self.row.scope)
+        headers = {name: self._fill(value) for name, value in self.row.headers.items()}
+        return begin(servers, login, self._fill(self.row.request), headers)
+
+    def finish(self, servers: Servers, way) -> tuple[Answer, dict[str, bytes]]:
+        """Return the answer and the rows of the store that the request has changed."""
+        way.skip_received()
+        if self.row.then:
+            world().send(self.thing.holder, self.row.then, self.thing, servers=servers)
+            servers.take_changes()
+        return way.finish(), servers.take_changes()
+
+    def has_succeeded(self, answer: Answer, changed) -> bool:
+        if not (answer.status == self.row.status if self.row.status else answer.is_ok):
+            return False
+        if self.row.proof is Proof.TEXT:
+            return self._fill(self.row.shows) in answer.body
+        return self.row.proof is Proof.STATUS or bool(self._protected(changed))
+
+    def faults(self, answer: Answer, changed: dict[str, bytes]) -> Iterator[str]:
+        if answer.status in (429, 500, 503) and answer.status != self.row.status:
+            yield f"gets no decision: {answer.summary}"
+        elif self.is_allowed:
+            if not self.has_succeeded(answer, changed):
+                yield f"may, but fails: {answer.summary}"
+        elif self.has_succeeded(answer, changed):
+            yield f"may not, but succeeds: {answer.summary} {self._protected(changed) or ''}"
+        elif protected := self._protected(changed):
+            yield f"may not, but changes {protected}"
+        if not (self.is_allowed and self.row.reveals):
+            copied = b" ".join(cells for row, cells in changed.items() if self._is_own(row))
+            obtained = answer.text + copied.decode("latin-1")
+            for thing in THINGS:
+                if thing.secret in obtained and not self._may_know(thing):
+                    yield f"obtains the secret of {thing.name}"
+
+    def _may_know(self, thing: Thing) -> bool:
+        if self.role in WITHOUT_LOGIN:
+            return self.role in thing.roles(VISIT) and self.row.may == VISIT
+        return self.thing.user(self.role) in thing.roles(READ)
+
+    def _is_own(self, row: str) -> bool:
+        return self.role in USERS - {DISABLED} and row.endswith(f"/{self.role}")
+
+    def _protected(self, changed) -> list[str]:
+        """Return the changed rows of the holder, and all that are not the user's own."""
+        rows = sorted(row for row in changed if _kind(row) not in _UNOWNED)
+        return [row for row in rows if self.role == self.thing.holder or not self._is_own(row)]
+
+    def _fill(self, text: str) -> str:
+        return world().fill(text, self.thing, self.thing.user(self.role), taken=self.taken)
+
+
+def try_rows(thing: Thing, rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the faults of all roles. Each attempt begins with the same cells."""
+    unchanged = {}  # servers by their snapshot
+    for row in rows:
+        snapshot, taken = _prepare(thing, row)
+        roles_by_fault = defaultdict(list)
+        for role in _roles(thing, row):
+            servers = unchanged.pop(snapshot, None) or Servers(snapshot)
+            attempt = _Attempt(thing, row, role, taken)
+            answer, changed = attempt.finish(servers, attempt.begin(servers))
+            for fault in attempt.faults(answer, changed):
+                roles_by_fault[fault].append(role)
+            if not row.then and _LOGIN_RECORDS.issuperset(map(_kind, changed)):
+                servers.forget(changed, snapshot)
+                unchanged[snapshot] = servers
+        for fault, roles in roles_by_fault.items():
+            yield _describe(row, ", ".join(roles), fault)
+
+
+def try_while_rights_end(thing: Thing, rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the faults of those who lose a right, on servers where they have just used it.
+
+    So their caches are filled, and their streams and connections are open.
+    """
+    # A live update has its own servers, so that it follows the end before time passes.
+    batches = [[row] for row in rows if row.then] + [[row for row in rows if not row.then]]
+    for batch in batches:
+        yield from _try_across_end(thing, batch)
+
+
+def _try_across_end(thing: Thing, rows: Sequence[Row]) -> Iterator[str]:
+    servers = Servers(world().earlier)
+    attempts = [
+        _Attempt(thing, row, role)
+        for row in rows
+        for role in _roles(thing, row)
+        if role in thing.earlier_roles(row.may) - thing.roles(row.may) and not row.given
+    ]
+    for each in attempts:
+        if each.row.proof is Proof.TEXT:
+            answer, changed = each.finish(servers, each.begin(servers))
+            if not each.has_succeeded(answer, changed):
+                yield _describe(each.row, each.role, f"fails before the end: {answer.summary}")
+    ways = [each.begin(servers) for each in attempts]
+    world().end_rights(servers)
+    snapshot = servers.snapshot()
+    for each, way in zip(attempts, ways, strict=True):
+        answer, changed = each.finish(servers, way)
+        servers.forget([row for row in changed if _kind(row) in _LOGIN_RECORDS], snapshot)
+        # An open connection has received the head while it had the right.
+        for fault in each.faults(evolve(answer, head=""), changed):
+            yield _describe(each.row, each.role, fault)
+
+
+def _prepare(thing: Thing, row: Row):
+    """Return the cells for a row, and the value of `$taken`."""
+    if not row.given:
+        return world().present, ""
+    servers = Servers(world().present)
+    answer = world().send(thing.holder, row.given, thing, servers=servers)
+    return servers.snapshot(), answer.find(row.take) if row.take else ""
+
+
+def _roles(thing: Thing, row: Row) -> list[str]:
+    if thing.holder == DISABLED:
+        return [EDITOR, LINK]
+    if "$my_link" in row.request:  # The address is the credential.
+        return sorted(USERS | {LINK, ANONYMOUS})
+    roles = ANYBODY | thing.earlier_roles(row.may)
+    # The other ways either use app passwords for all roles, or take none.
+    return sorted(roles if " /api/" in row.request else roles - {APP})
+
+
+def _kind(row: str) -> str:
+    return row.partition("/")[0]
+
+
+def _describe(row: Row, roles: str, fault: str) -> str:
+    return f"{row.request.splitlines()[0][:120]}\n    {roles}: {fault}"

@@ -1,0 +1,111 @@
+"""The console and the API for administrators. Nobody else may use any of it."""
+
+from functools import partial
+
+from penncloud.services.base.notifications import Notification
+from tests.rights.rows import chat, files
+from tests.rights.table import ADMIN, ADMINS, OWNER, READ, Section, Thing, does, is_notified, sees
+
+CONSOLE = Thing("console", ADMIN, {READ: ADMINS})
+
+only = partial(does, may=ADMINS)
+V1 = "/api/v1"
+PLAN = f'PUT {V1}/backups/plan {{"target": "/backups"}}'
+ACCEPT = "POST /admin/warnings/accept id=backups:never"
+DELETION = f"DELETE {V1}/users/newcomer"
+LINKING = f'PUT {V1}/users/newcomer/oidc-link {{"subject": "a"}}'
+
+
+def build(world):
+    # No request causes an alert.
+    alert = Notification("health/1", "health", CONSOLE.secret, "", "/admin")
+    for user in sorted(ADMINS):
+        world.servers.wait(world.servers.cloud.notifications.add(user, alert))
+    world.make(CONSOLE, f'PATCH {V1}/settings {{"sign_up": "invitation"}}')
+    invited = world.make(CONSOLE, "POST /admin/users/invite note=$secret")
+    world.define(None, invited=invited.find(r"invitation=([\w-]+)"))
+    invitation = world.make(CONSOLE, "GET /admin/add-user").find('name="id" value="([^"]+)')
+    world.make(CONSOLE, f'PUT {V1}/aliases/info {{"targets": ["newcomer"]}}')
+    world.make(CONSOLE, f'POST {V1}/groups {{"name": "empty"}}')
+    world.send("newcomer", "SMTP newcomer@penncloud a@outside.test Subject: Hello\r\n\r\n")
+    queued = world.make(CONSOLE, f"GET {V1}/queue").find('"id":"([^"]+)')
+    world.make(CONSOLE, "POST /admin/add-user name=gone&password=$password")
+    world.make(CONSOLE, f"DELETE {V1}/users/gone")
+    machine = world.make(CONSOLE, f"GET {V1}/machine-invitations").json["invitations"][0]
+    world.define(CONSOLE, machine=machine["id"])
+    link = world.fill("$link", files.OWN, OWNER)
+    world.define(
+        CONSOLE, invitation=invitation, queued=queued, link=link, channel=chat.PRIVATE.word
+    )
+
+
+PEOPLE = [
+    sees("GET /admin/add-user", ADMINS),
+    only("GET /admin/(users|users.csv|users/newcomer|users/newcomer/profile|import|groups/lab)"),
+    only("GET /admin/(addresses|deletions|deletions/newcomer|rooms|links|settings)"),
+    only("GET (/admin/audit|/admin/audit.csv|/api/v1/audit)", reveals=True),
+    only("POST /admin/add-user name=new&password=$password"),
+    only("POST /admin/users/(invite|revoke id=$invitation)"),
+    only("POST /admin/users/newcomer/(reset|revoke|disable|enable|promote|demote|quota quota=1GB)"),
+    only("POST /admin/users/newcomer/(groups group=lab|profile full_name=New)"),
+    only("POST /admin/import multipart list=new@example.org"),
+    only("POST /admin/groups/lab/(add members=stranger|remove member=colleague)"),
+    only("POST /admin/addresses/(group|alias) action=create&name=new&members=newcomer"),
+    only("POST /admin/deletions/newcomer confirm=newcomer"),
+    only(f"POST (/admin|{V1})/deletions/newcomer/cancel", given=DELETION),
+    only("POST /admin/rooms/(create name=new&title=New|delete name=hall)"),
+    only("POST /admin/links/revoke link=$link"),
+    only("POST /admin/settings sign_up=open&quota=1GB"),
+]
+PEOPLE_API = [
+    only(f"GET {V1}/(users|users/newcomer|users/newcomer/tokens|groups|groups/lab|deletions)"),
+    only(f"GET {V1}/(settings|aliases|all-links|oidc/links|channels/$channel/members)"),
+    only(f"GET {V1}/(users/owner/export|groups/lab/export|channels)", reveals=True),
+    only(f'POST {V1}/users {{"name": "new", "password": "$password"}}'),
+    only(f'PATCH {V1}/users/stranger {{"administrator": true}}'),
+    only(f'PATCH {V1}/users/newcomer/profile {{"full_name": "New"}}'),
+    only(f'PUT {V1}/users/newcomer/password {{"password": "$password-2"}}'),
+    only(f"POST {V1}/users/newcomer/(reset-link|reset-two-factor|revoke)"),
+    only(f"DELETE {V1}/(users/owner/tokens/$token|users/newcomer|groups/empty)"),
+    only(f"GET {V1}/deletions/newcomer", given=DELETION),
+    only(f"POST {V1}/deletions/gone/release"),
+    only(LINKING),
+    only(f"(GET|DELETE) {V1}/users/newcomer/oidc-link", given=LINKING),
+    only(f'POST {V1}/user-imports {{"text": "new@example.org"}}'),
+    only(f'POST {V1}/groups {{"name": "new"}}'),
+    only(f'PATCH {V1}/groups/lab {{"readers": []}}'),
+    only(f'POST {V1}/groups/lab/deletion {{"transfer_to": null}}'),
+    only(f'PUT {V1}/groups/lab/members {{"members": ["stranger"]}}'),
+    only(f"PUT {V1}/(groups/lab|channels/$channel)/members/stranger"),
+    only(f"DELETE {V1}/(groups/lab|channels/$channel)/members/colleague"),
+    only(f'PATCH {V1}/channels/$channel {{"topic": "New"}}'),
+    only(f'PUT {V1}/(rooms/new {{"title": "New"}}|aliases/new {{"targets": ["stranger"]}})'),
+    only(f"DELETE {V1}/(channels/$channel|rooms/hall|aliases/info|all-links/$link)"),
+    only(f'PATCH {V1}/settings {{"sign_up": "open"}}'),
+]
+OPERATIONS = [
+    is_notified("health", ADMINS),
+    only("GET /admin(|/servers|/servers.json|/history|/tablets|/add-machine|/backups)"),
+    only("GET /admin/(mail-queue|jobs)"),
+    only("GET /admin/cells(|/value?row=Z3JvdXBz&col=bGFi)", reveals=True),
+    only(f"GET {V1}/(overview|servers|history|queue|jobs|backups|configuration)"),
+    only("(GET|POST) /admin/servers/smtp-1/restart confirm=smtp-1"),
+    only(f"POST {V1}/servers/smtp-1/restart?confirm=smtp-1"),
+    only(ACCEPT),
+    only(f'POST {V1}/overview/(accept|reopen) {{"id": "backups:never"}}', given=ACCEPT),
+    only("POST /admin/mail-queue/(retry|delete) id=$queued&confirmed=1"),
+    only(f"POST {V1}/queue/$queued/(retry|delete)"),
+    only(f'POST (/admin/jobs/retry|{V1}/jobs/retry {{"kind": "backup"}})', given=PLAN),
+    only(f"(POST /admin/backups target=/backups|{PLAN})"),
+    only(f"POST (/admin/backups|{V1}/backups/plan)/pause", given=PLAN),
+    only(f"DELETE {V1}/backups/plan", given=PLAN),
+    only("POST /admin/add-machine( password=right|/revoke id=$machine)"),
+    only(f'(GET|POST) {V1}/machine-invitations {{"password": "right"}}'),
+    only(f"DELETE {V1}/machine-invitations/$machine"),
+]
+
+SECTIONS = [
+    Section("pages_for_people", [CONSOLE], "admin", PEOPLE),
+    Section("api_for_people", [CONSOLE], "admin", PEOPLE_API),
+    Section("operations", [CONSOLE], "admin", OPERATIONS),
+]

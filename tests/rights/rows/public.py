@@ -1,0 +1,72 @@
+"""Routes that need no login. They must show nobody's secret."""
+
+from functools import partial
+
+from tests.rights.table import (
+    ADMIN,
+    ANYBODY,
+    NOBODY,
+    USERS,
+    VISITORS,
+    Section,
+    Thing,
+    changes,
+    does,
+)
+
+SITE = Thing("site", ADMIN, {})
+
+public = partial(does, may=ANYBODY)
+form = partial(does, may=VISITORS)
+NEW_PASSWORD = "new=$password-2&again=$password-2"
+DISCOVER = (
+    "<Autodiscover><EMailAddress>owner@penncloud</EMailAddress><AcceptableResponseSchema>"
+    "/autodiscover/outlook/responseschema/2006a</AcceptableResponseSchema></Autodiscover>"
+)
+
+
+def build(world):
+    page = world.make(SITE, "GET /account")
+    icon = world.make(SITE, "GET /manifest.webmanifest").find('(/icons/[^"]+)')
+    reset = world.make(SITE, "POST /api/v1/users/newcomer/reset-link").find(r"token=(\w+)")
+    world.define(SITE, style=page.find(r'(/static/[^"]+\.css)'), icon=icon, reset=reset)
+
+
+FILES = [
+    public("GET ($style|$icon|/favicon.ico|/apple-touch-icon.png|/manifest.webmanifest)"),
+    public(
+        "GET /(service-worker.js|clear-cache|healthz|.well-known/mta-sts.txt|api/v1/openapi.json)"
+    ),
+    public("POST /share"),
+    public("GET (|/.well-known/autoconfig)/mail/config-v1.1.xml"),
+    public(f"POST /(Autodiscover/Autodiscover|autodiscover/autodiscover).xml {DISCOVER}"),
+    public("(GET|OPTIONS|PROPFIND|PROPPATCH|REPORT) /.well-known/(caldav|carddav)"),
+    public("OPTIONS /(|principals|principals/owner)"),
+    public("GET /(status.php|index.php/204)"),
+    public("GET /ocs/(v1|v2).php/(cloud/capabilities|config)"),
+    does("(GET|POST|PUT|DELETE) /ocs/(v1|v2).php/unknown", NOBODY),
+    public("POST /index.php/core/wipe/check", status=404),
+    # The world has no public certificate.
+    public("GET /.well-known/acme-challenge/a", status=404),
+    does("GET /balancer/certificate", NOBODY),
+]
+LOGIN = [
+    public(
+        "GET /(login|login/code|signup?invitation=$invited|forgot|reset?name=newcomer&token=$reset)"
+    ),
+    form("POST /login name=newcomer&password=$password"),
+    does("POST /login (name=newcomer&password=wrong|name=disabled&password=$password)", NOBODY),
+    form("POST /signup name=new&password=$password&again=$password&invitation=$invited"),
+    does("POST /signup name=new&password=$password&again=$password", NOBODY),
+    form("POST /(forgot name=newcomer|login/passkey/options)"),
+    public("POST /index.php/login/v2"),
+    changes(f"POST /reset name=newcomer&token=$reset&{NEW_PASSWORD}", VISITORS),
+    changes(f"POST /reset name=owner&token=$reset&{NEW_PASSWORD}", NOBODY),
+    # Later steps of a login that nobody has begun.
+    does("POST /login/(code code=$code|passkey credential=a|oidc/account offer=a)", NOBODY),
+    does("POST /index.php/login/v2/poll token=a", NOBODY),
+    does("GET /login/oidc/callback?state=a", NOBODY),
+    does("GET /login/oidc", USERS),  # The others need the provider, which does not answer.
+]
+
+SECTIONS = [Section("files", [SITE], "account", FILES), Section("login", [SITE], "account", LOGIN)]

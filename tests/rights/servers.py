@@ -1,0 +1,218 @@
+"""The web, IMAP and submission servers on a copy of some cells, without sockets or a real clock."""
+
+from __future__ import annotations
+
+from functools import cache, cached_property
+from random import Random
+
+from attrs import frozen
+from msgspec.structs import replace
+from prometheus_client import CollectorRegistry
+from twisted.internet.address import IPv4Address
+from twisted.internet.defer import Deferred
+from twisted.internet.error import ConnectionDone
+from twisted.internet.testing import StringTransport
+from twisted.python.failure import Failure
+from twisted.web.http_headers import Headers
+
+from penncloud.imap.context import ImapContext
+from penncloud.imap.open_connections import ImapConnections
+from penncloud.imap.server import ImapServer
+from penncloud.platform import outside_http
+from penncloud.platform.config import Http, Imap, Smtp
+from penncloud.platform.dns import DnsClient
+from penncloud.platform.environment import Environment
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.previews import images
+from penncloud.services.push.feature import PushFeature
+from penncloud.smtp.inbound_delivery import InboundDelivery
+from penncloud.smtp.server import SmtpServer, SubmissionServer
+from penncloud.smtp.submission import SubmissionService
+from penncloud.store.client.directory import CoordinatorClient, NodeInfo
+from penncloud.store.coordinator import admission_messages
+from penncloud.store.coordinator.invitations import Invitation, Invitations
+from tests.harness.environment import ReactorWithLookups
+from tests.harness.jobs import run_due_jobs
+from tests.harness.memory_table import MemoryTable
+from tests.services.dns_zone import Zone
+from tests.web.frontend import run_here, start_frontend
+
+_CLIENT = IPv4Address("TCP", "127.0.0.1", 50000)
+_START = 1_700_000_000  # 14 November 2023
+_SERVER = NodeInfo("smtp", "smtp-1", "127.0.0.1", 2500, 11, "live")
+_HTTP = Http(
+    id="http-1",
+    lb_url="http://localhost/",
+    imap_url="imap://localhost",
+    oidc_issuer="https://provider.test",  # never answers, because the reactor has no network
+    oidc_client_id="cloud",
+    oidc_client_secret="unused",
+)
+_STEP_S = 0.05
+_MAX_STEPS = 1000
+
+
+@frozen(eq=False)
+class Snapshot:
+    rows: dict
+    version: int = 0
+    time_s: float = 0
+
+
+class _CopyingTable(MemoryTable):
+    """Shares its rows with a snapshot until they are written."""
+
+    def __init__(self, snapshot):
+        super().__init__(version=snapshot.version, rows=dict(snapshot.rows))
+        self.originals = {}
+
+    async def mutate(self, row, operations, **options):
+        if row not in self.originals:
+            self.originals[row] = self.rows().get(row, {})
+            if row in self.rows():
+                self.rows()[row] = self.rows()[row].copy()
+        return await super().mutate(row, operations, **options)
+
+
+class _Coordinators(CoordinatorClient):
+    """Have one invitation of a machine, and agree to every call."""
+
+    def __init__(self, directory):
+        self.view = directory.view
+
+    async def call(self, call, answer):
+        invitations, digest = Invitations(), "a" * 64
+        invitations.add(digest, Invitation("admin", 0, 60))
+        invitation = invitations.describe(digest)
+        if isinstance(call, admission_messages.Invite):
+            return admission_messages.Invited(invitation, ["127.0.0.1:1"], bytes(32))
+        return admission_messages.InvitationList([invitation], True)
+
+
+class _OutsideServer:
+    """Takes every push message, and has an empty calendar at every address."""
+
+    async def request(self, *_, **__):
+        calendar = b"BEGIN:VCALENDAR\r\nVERSION:2.0\r\nEND:VCALENDAR\r\n"
+        return outside_http.Answer(200, Headers(), calendar)
+
+
+class _RendererWithoutProcess:
+    async def render(self, _client, kind, _path, content):
+        data = b"".join([piece async for piece in content])
+        return data if kind == "text" else _picture(kind, data)
+
+
+@cache
+def _picture(kind, data):
+    return images.load_renderer(data[:1024], kind=kind, allow_more_time=lambda: None)(data)
+
+
+class Servers:
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.clock = ReactorWithLookups()
+        self.clock.advance(snapshot.time_s)
+        self._table = _CopyingTable(snapshot)
+        # With the same seed, the ids of the snapshot would be chosen again.
+        chance = Random(snapshot.version)
+        self._environment = Environment(
+            reactor=self.clock,
+            now=lambda: _START + self.clock.seconds(),
+            random=chance,
+            entropy=chance.randbytes,
+            run_in_thread=run_here,
+        )
+        frontend = start_frontend(
+            self.clock, table=self._table, config=_HTTP, environment=self._environment
+        )
+        self.web, self.context = frontend.site, frontend.context
+        self.context.renderer = _RendererWithoutProcess()
+        self.cloud = self.context.cloud
+        self.cloud.feature(CalendarsFeature).subscriptions.http = _OutsideServer()
+        self.cloud.feature(PushFeature).sender.client.http = _OutsideServer()
+        latest = self.cloud.migrations.latest
+        frontend.directory.set(replace(_SERVER, agent="127.0.0.1:8500", data_version=latest))
+        self.context.directory = _Coordinators(frontend.directory)
+
+    @cached_property
+    def imap(self):
+        config = Imap(id="imap-1")
+        connections = ImapConnections(self.clock, CollectorRegistry(), config)
+        return ImapServer(ImapContext(self.cloud, config, None), connections, is_encrypted=False)
+
+    @cached_property
+    def submission(self):
+        mail = self.cloud.mail.delivery, self.cloud.mail.outbox, "mx.test"
+        inbound = InboundDelivery(self._environment, *mail, DnsClient(Zone({})))
+        config = Smtp(id="smtp-1")
+        server = SmtpServer(self._environment, inbound, CollectorRegistry(), config, 100_000)
+        service = SubmissionService(self._environment, self.cloud.authenticator, *mail)
+        return SubmissionServer(server, service, is_encrypted=False)
+
+    def snapshot(self) -> Snapshot:
+        self._table.originals.clear()
+        return Snapshot(dict(self._table.rows()), self._table.version, self.clock.seconds())
+
+    def take_changes(self) -> dict[str, bytes]:
+        """Return the rows that have changed since the last call, each with its new contents."""
+        changed = {}
+        for row, original in self._table.originals.items():
+            old, new = (
+                {(col, value) for col, (_, value) in dict.items(cells)}
+                for cells in (original, self._table.rows().get(row, {}))
+            )
+            if old != new:
+                changed[row.decode()] = b" ".join(b" ".join(cell) for cell in new - old)
+        self._table.originals.clear()
+        return changed
+
+    def forget(self, rows, snapshot: Snapshot) -> None:
+        """Give rows their earlier cells. The servers must not have them in a cache."""
+        for row in map(str.encode, rows):
+            del self._table.rows()[row]
+            if row in snapshot.rows:
+                self._table.rows()[row] = snapshot.rows[row]
+
+    def advance_until(self, is_done) -> None:
+        self.clock.advance(0)
+        for _ in range(_MAX_STEPS):
+            if is_done():
+                return
+            self.clock.advance(_STEP_S)
+        raise AssertionError("the servers do not answer")
+
+    def wait(self, coroutine):
+        results = []
+        Deferred.fromCoroutine(coroutine).addBoth(results.append)
+        self.advance_until(lambda: results)
+        if isinstance(results[0], Failure):
+            results[0].raiseException()
+        return results[0]
+
+    def run_jobs(self) -> None:
+        self.wait(run_due_jobs(self.cloud.jobs, self._table, self._environment))
+
+
+class Connection:
+    """A client's connection to one of the servers."""
+
+    def __init__(self, servers: Servers, factory) -> None:
+        self._servers = servers
+        self._transport = StringTransport(_CLIENT, _CLIENT, lenient=True)
+        self._protocol = factory.buildProtocol(_CLIENT)
+        self._protocol.makeConnection(self._transport)
+
+    def exchange(self, data: bytes, is_complete) -> bytes:
+        """Send data, and return what has arrived when that is complete or the server has closed."""
+        transport = self._transport
+        if data and not transport.disconnecting:
+            self._protocol.dataReceived(data)
+        self._servers.advance_until(
+            lambda: transport.disconnecting or is_complete(transport.value())
+        )
+        received = transport.value()
+        transport.clear()
+        return received
+
+    def close(self) -> None:
+        self._protocol.connectionLost(Failure(ConnectionDone()))
