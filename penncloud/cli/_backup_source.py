@@ -3,24 +3,45 @@
 from __future__ import annotations
 
 import argparse
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Final
 
 from penncloud.cli._cluster import get_cluster
 from penncloud.cli._progress import Progress
+from penncloud.deploy.backup_host import BackupHost
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.saved_setup import SavedSetup
+from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backup_plan.confirmations import Confirmations
+from penncloud.services.backup_plan.permission import Permission
 from penncloud.services.backup_plan.plans import BackupPlans
+from penncloud.services.backup_plan.state import StoredPlan
 from penncloud.services.backups.create import create_backup, get_cluster_id
 from penncloud.services.backups.repository import Manifest, Repository
+from penncloud.services.cloud import Cloud
 from penncloud.services.common import Common
 from penncloud.store.client.connect import StoreTable, take_snapshot
 from penncloud.store.client.snapshot import SnapshotLost
 
 # A backup starts again if a storage server restarts, because that ends its snapshot.
 _ATTEMPTS: Final = 3
+
+
+def _get_host(arguments: argparse.Namespace, cluster: Cluster) -> BackupHost:
+    if arguments.coordinators:
+        return BackupHost(cluster)
+    if arguments.config:
+        return BackupHost(cluster, config=arguments.config)
+    return BackupHost(cluster, Layout.at(arguments.data))
+
+
+def open_confirmations(
+    arguments: argparse.Namespace, cloud: Cloud
+) -> AbstractAsyncContextManager[Confirmations]:
+    return _get_host(arguments, cloud.cluster).confirmations(cloud.environment, cloud.backup_plans)
 
 
 class Source:
@@ -31,20 +52,36 @@ class Source:
         table: StoreTable,
         progress: Progress,
     ) -> None:
-        self._arguments = arguments
         self._environment = environment
         self._cluster = get_cluster(arguments)
         self._table = table
         self._progress = progress
         self.plans = BackupPlans(Common(table, environment, self._cluster))
+        self.host = _get_host(arguments, self._cluster)
+
+    async def permission(self) -> Permission | None:
+        async with self.host.confirmations(self._environment, self.plans) as confirmations:
+            return await confirmations.permission()
+
+    async def plan_for(self, repository: Repository) -> StoredPlan | None:
+        """Return the plan for a backup by command, if that has the key of the plan."""
+        stored, _ = await self.plans.read()
+        if not (stored and repository.key and stored.fingerprint == repository.key.fingerprint):
+            return None
+        permission = Permission(stored) if stored.has_key else await self.permission()
+        return permission.saved if permission else None
 
     async def back_up(
-        self, repository: Repository, *, allow_missing: bool, is_full: bool = False
+        self,
+        repository: Repository,
+        setup: SavedSetup | None,
+        plan: StoredPlan | None,
+        *,
+        allow_missing: bool,
+        is_full: bool = False,
     ) -> Manifest:
         """Write a backup to a repository that is open to write, and print its summary."""
         cluster_id = await get_cluster_id(self._table, self._environment)
-        plan, _ = await self.plans.read()
-        configuration = self._read_configuration() if repository.key else ""
         take = partial(take_snapshot, self._environment, self._cluster, self._table)
         for attempts_left in reversed(range(_ATTEMPTS)):
             snapshot = await take()
@@ -58,7 +95,7 @@ class Source:
                     take_snapshot=take,
                     allow_missing=allow_missing,
                     is_full=is_full,
-                    configuration=configuration,
+                    configuration=setup.text if setup else "",
                     plan=plan,
                     progress=self._progress.show,
                 )
@@ -77,14 +114,10 @@ class Source:
         )
         return manifest
 
-    def _read_configuration(self) -> str:
+    def read_setup(self) -> SavedSetup | None:
         """A problem with the configuration does not prevent a backup of the data."""
         try:
-            if self._arguments.coordinators:
-                raise ConfigurationError("it is known only with --data or --config")
-            if self._arguments.config:
-                return SavedSetup.of_file(self._arguments.config).text
-            return SavedSetup.of_directory(Layout.at(self._arguments.data)).text
+            return self.host.read_setup()
         except ConfigurationError as error:
             self._progress.print(f"The backup lacks the configuration: {error}")
-            return ""
+            return None

@@ -10,8 +10,8 @@ import os
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -33,6 +33,7 @@ from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.deploy.topology import Topology
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.plain_files import as_owner_of
 from penncloud.platform.python_children import child_environment, python_command
 from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.endpoints import can_connect
@@ -280,7 +281,7 @@ def _take_over(arguments: argparse.Namespace) -> int:
         )
         _confirm(arguments, f"Take over on {topology.machine}?")
         _stop(layout, disable=False)
-        with _as_owner(layout):
+        with as_owner_of(layout.root):
             await _rewrite(environment, layout, own_id, lost)
         return DONE
 
@@ -364,20 +365,6 @@ async def _rewrite(
         await store.close()
         await disk.close()
         lock.release()
-
-
-@contextmanager
-def _as_owner(layout: Layout) -> Iterator[None]:
-    """Create files as the user of the servers, if root runs the command."""
-    owner, user, group = layout.root.stat(), os.geteuid(), os.getegid()
-    if user == 0:
-        os.setegid(owner.st_gid)
-        os.seteuid(owner.st_uid)
-    try:
-        yield
-    finally:
-        os.seteuid(user)
-        os.setegid(group)
 
 
 # -- this machine ------------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import globalLogBeginner
 
 from penncloud.cli._command import DONE, add_command, run_command
+from penncloud.deploy.backup_host import BackupHost, PlanProtection
 from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.systemd_agent import SYSTEMCTL, SystemdAgent, real_systemctl
 from penncloud.platform import json_log
@@ -44,6 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
         systemctl = real_systemctl(reactor, arguments.systemctl)
         agent = SystemdAgent(environment, document, cluster, config, systemctl)
         BackupProcess(environment, [f"--config={arguments.config}"]).serve(agent.calls)
+        protection = PlanProtection(environment, BackupHost(cluster, config=arguments.config))
         # Errors are still printed to stderr.
         log = json_log.observer(sys.stdout, os.environ)
         globalLogBeginner.beginLoggingTo([log], redirectStandardIO=False)
@@ -52,10 +54,12 @@ def run(arguments: argparse.Namespace) -> int:
         manager.starting()
         try:
             await agent.start()
+            protection.start()
             manager.ready()
             await stop
         finally:
             manager.stopping()
+            await protection.stop()
             await agent.stop()
             manager.stopped()
         return DONE

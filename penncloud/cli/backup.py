@@ -86,7 +86,11 @@ def _back_up(arguments: argparse.Namespace) -> int:
         table.start()
         try:
             source = Source(arguments, environment, table, progress)
-            manifest = await source.back_up(repository, allow_missing=arguments.allow_missing)
+            setup = source.read_setup() if repository.key else None
+            plan = await source.plan_for(repository)
+            manifest = await source.back_up(
+                repository, setup, plan, allow_missing=arguments.allow_missing
+            )
             try:
                 await source.plans.record_backup(made_of(repository, manifest))
             except (Unavailable, StorageFailed) as error:

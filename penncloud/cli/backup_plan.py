@@ -5,15 +5,16 @@ from __future__ import annotations
 import argparse
 import os
 import signal
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli._backup_source import Source
+from penncloud.cli._backup_source import Source, open_confirmations
 from penncloud.cli._backup_target import (
     add_target_options,
     create_key_file,
@@ -35,9 +36,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import end_with_parent
 from penncloud.platform.sizes import size_text
+from penncloud.rpc.errors import CallFailed
 from penncloud.services.backup_plan.plan import HOURS, Plan, checked_plan, is_bucket, parse_target
 from penncloud.services.backup_plan.plans import BackupStatus, NoPlan
 from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.state import HOW_TO_CONFIRM, StoredPlan
 from penncloud.services.backups.files import BackupDamaged
 from penncloud.services.backups.planned import PlannedRun
 from penncloud.services.backups.repository import Repository
@@ -64,7 +67,8 @@ def add_to(commands: Any) -> None:
         "make encrypted backups on a schedule",
         _set,
         details="The first one begins at once. Options that are not given keep their values. For a bucket,"
-        " the cloud stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of this command's environment.",
+        " the cloud stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of this command's environment."
+        " With --key-file, this also confirms a plan that was set in the admin console.",
         example="penncloud backup-plan set /mnt/backup --key-file recovery-key.txt --every day",
     )
     add_target_options(change, "file with the recovery key; it is created if it does not exist")
@@ -123,16 +127,41 @@ def _set(arguments: argparse.Namespace) -> int:
                 raise ConfigurationError(f"{path} does not exist, and a new key needs a new target")
             chosen = RecoveryKey.generate(cloud.environment.entropy)
             print(create_key_file(path, chosen, target))
-        new = await cloud.backup_plans.set(actor(), plan, key=chosen, credentials=_credentials())
+        new = await cloud.backup_plans.set(
+            actor(),
+            plan,
+            key=chosen,
+            credentials=_credentials(),
+            confirm=partial(_confirm, arguments, cloud),
+        )
         if new is not None:
             print(
                 f"This is the recovery key:\n\n    {new.text}\n\nIt is not shown again. Keep it away"
                 " from this machine, for example on paper. Without it, nobody can restore the backups."
             )
         _print_status(await cloud.backup_plans.status())
+        async with open_confirmations(arguments, cloud) as confirmations:
+            permission = await confirmations.permission()
+        if permission is not None and not permission.is_key_confirmed:
+            print(
+                "The backups lack the configuration's passwords and private keys until their key is"
+                f" confirmed: {HOW_TO_CONFIRM}"
+            )
         return DONE
 
     return with_cloud(arguments, run, needs_directory=True)
+
+
+async def _confirm(
+    arguments: argparse.Namespace, cloud: Cloud, stored: StoredPlan, is_key_shown: bool
+) -> StoredPlan:
+    """A plan that cannot be confirmed is set nevertheless."""
+    try:
+        async with open_confirmations(arguments, cloud) as confirmations:
+            return await confirmations.confirm(stored, is_key_shown)
+    except (CallFailed, ConfigurationError) as error:
+        print(f"The plan is not confirmed: {error}")
+        return stored
 
 
 def _credentials() -> tuple[str, str] | None:
@@ -162,6 +191,8 @@ def _print_status(status: BackupStatus) -> None:
     lines["last good"] = f"{latest.name}, {size_text(latest.bytes)}" if latest else "none"
     if check is not None:
         lines["last check"] = f"{time(check.at)}, {check.name}: {check.problem or 'ok'}"
+    if status.unconfirmed:
+        lines["to confirm"] = f"{' and '.join(status.unconfirmed)}: {HOW_TO_CONFIRM}"
     if status.problem:
         lines["failed"] = status.problem
     if status.running or status.next is not None:
@@ -190,7 +221,13 @@ def _pause(arguments: argparse.Namespace) -> int:
 
 
 def _remove(arguments: argparse.Namespace) -> int:
-    return change_cloud(arguments, lambda cloud, name: cloud.backup_plans.remove(name))
+    async def remove(cloud: Cloud, name: str) -> None:
+        await cloud.backup_plans.remove(name)
+        with suppress(CallFailed, ConfigurationError):  # Then no plan could be confirmed, either.
+            async with open_confirmations(arguments, cloud) as confirmations:
+                await confirmations.forget()
+
+    return change_cloud(arguments, remove)
 
 
 def _run(arguments: argparse.Namespace) -> int:
@@ -200,21 +237,31 @@ def _run(arguments: argparse.Namespace) -> int:
     cluster = get_cluster(arguments)
 
     async def follow(source: Source, environment: Environment, progress: Progress) -> None:
-        stored, _ = await source.plans.read()
-        if stored is None:
+        permission = await source.permission()
+        if permission is None:
             raise NoPlan
+        stored = permission.stored
         if cluster.machine and stored.plan.machine not in ("", cluster.machine):
             raise ConfigurationError(f"run this on {stored.plan.machine}, which has the directory")
-        with closing(open_target(stored.plan.target, stored.credentials)) as files:
-            repository = Repository(files, stored.key)
+        setup = source.read_setup()
+        if setup is not None and not permission.is_key_confirmed:
+            setup = setup.without_secrets()
+        source.host.check_directory(permission)
+        credentials = permission.credentials(cluster.store.blobs)
+        with closing(open_target(stored.plan.target, credentials)) as files:
+            repository = Repository(files, permission.key())
             state = await PlannedRun(
                 environment,
                 source.plans,
                 stored,
                 repository,
-                lambda is_full: source.back_up(repository, allow_missing=True, is_full=is_full),
+                lambda is_full: source.back_up(
+                    repository, setup, permission.saved, allow_missing=True, is_full=is_full
+                ),
                 progress.print,
                 progress.show,
+                permission.confirmed,
+                setup.withheld if setup else (),
             ).run(backup=arguments.now, check=arguments.check)
         if state.check is not None and state.check.problem:
             problem = f"{state.check.name} is damaged: {state.check.problem}"

@@ -11,6 +11,7 @@ from typing import Any, Final
 from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli import _configuration, _restore_new
+from penncloud.cli._backup_source import open_confirmations
 from penncloud.cli._backup_target import add_target_options, open_repository
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, run_command
@@ -21,7 +22,7 @@ from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.rpc.errors import RpcError
+from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.rpc.registration import DATA_ROLES
 from penncloud.services.backup_plan.state import is_in_future
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
@@ -95,10 +96,19 @@ def run_restore(arguments: argparse.Namespace) -> int:
             progress.print(
                 "The backup has no configuration, so the cloud gets the default settings."
             )
-        _restore_new.restore_into_new_cloud(
-            arguments, SavedSetup.parse(manifest.configuration), restore
-        )
+        given = [text.partition("=")[0].strip() for text in arguments.set or ()]
+        setup = SavedSetup.parse(manifest.configuration).for_new_cloud(given)
+        _restore_new.restore_into_new_cloud(arguments, setup, restore)
+        _report_withheld(setup, progress)
         return DONE
+
+
+def _report_withheld(setup: SavedSetup, progress: Progress) -> None:
+    if setup.withheld:
+        progress.print(
+            f"The backup lacks {', '.join(setup.withheld)}, because its plan was not confirmed. Set them with"
+            " `penncloud settings`: passwords with --secret KEY, files with --set KEY=FILE."
+        )
 
 
 def _find_manifest(repository: Repository, name: str | None) -> Manifest:
@@ -179,7 +189,7 @@ def _restore(
             try:
                 await restore_backup(repository, manifest, target, replace=arguments.replace)
                 progress.print(f"Restored {manifest.name}")
-                await _adopt_plan(cloud, repository, manifest, progress)
+                await _adopt_plan(arguments, cloud, repository, manifest, progress)
             finally:
                 # Without its settings, a new cloud would send the waiting mail the wrong way.
                 for node_id in () if is_new else writers:
@@ -197,8 +207,12 @@ def _restore(
 
 async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress) -> None:
     """Give another cloud than the original the saved settings, except where it has chosen its own."""
-    saved = SavedSetup.parse(manifest.configuration).cloud
-    if not saved.values or manifest.cluster == await get_cluster_id(cloud.table, cloud.environment):
+    setup = SavedSetup.parse(manifest.configuration)
+    saved = setup.cloud
+    if manifest.cluster == await get_cluster_id(cloud.table, cloud.environment):
+        return
+    _report_withheld(setup, progress)
+    if not saved.values:
         return
     report = await read_report(cloud.directory)
     if report is None:
@@ -226,9 +240,20 @@ async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress
 
 
 async def _adopt_plan(
-    cloud: Cloud, repository: Repository, manifest: Manifest, progress: Progress
+    arguments: argparse.Namespace,
+    cloud: Cloud,
+    repository: Repository,
+    manifest: Manifest,
+    progress: Progress,
 ) -> None:
-    if await cloud.backup_plans.adopt(manifest.plan):
+    saved = manifest.plan
+    if saved is not None and (await cloud.backup_plans.read())[0] is None:
+        try:
+            async with open_confirmations(arguments, cloud) as confirmations:
+                saved = await confirmations.confirm_restored(saved, arguments.target)
+        except (CallFailed, ConfigurationError) as error:
+            progress.print(f"The plan of backups is not confirmed: {error}")
+    if await cloud.backup_plans.adopt(saved):
         await cloud.backup_plans.record_backup(made_of(repository, manifest))
         progress.print(
             "Automatic backups are paused, because the original cloud may still make them."

@@ -29,6 +29,7 @@ from penncloud.deploy.agent_client import (
     StopServer,
     SupervisedServer,
 )
+from penncloud.deploy.backup_host import BackupHost, PlanProtection
 from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.certificates import admin_certificate, ensure_certificates, renew_certificates
 from penncloud.deploy.cloud_configuration import agreed_settings
@@ -54,6 +55,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import Identity, Registration
 from penncloud.rpc.server import RpcServerFactory
+from penncloud.services.backup_plan.agent_calls import AGENT_DATA_VERSION
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo
 
 # The roles whose certificates may start and stop servers: the command line and the web frontends' admin
@@ -129,7 +131,14 @@ class HostAgent:
             CLIENT_ROLES,
         )
         host = self._advertise or self._host
-        identity = Identity("agent", self._id, host, self.port, self._environment.pid)
+        identity = Identity(
+            "agent",
+            self._id,
+            host,
+            self.port,
+            self._environment.pid,
+            data_version=AGENT_DATA_VERSION,
+        )
         if self._cluster.coordinators:
             self._registration = Registration(self._environment, self._cluster, identity)
             self._registration.start()
@@ -254,18 +263,21 @@ class SupervisingAgent:
         self._agent.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self._agent.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
         BackupProcess(environment, [f"--data={layout.root}"]).serve(self._agent.calls)
+        self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
 
     async def start(self) -> None:
         """Start every server. Raises ConfigurationError if the agent cannot listen."""
         await self._agent.start()
         for process in self.processes.values():
             process.start()
+        self._plan_protection.start()
         if self.topology.coordinators:
             self.directory.start()
             self.directory.subscribe(self._nodes_changed)
 
     async def stop(self) -> None:
         """Stop all servers, each before the servers that it depends on."""
+        await self._plan_protection.stop()
         await self.directory.stop()
         await self._agent.stop()
         for group in in_stop_order(self.topology.servers):

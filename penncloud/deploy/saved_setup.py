@@ -7,6 +7,9 @@ It has no certificate between servers and no key of their authority: a new cloud
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from typing import Final
+
 import msgspec
 from msgspec.structs import replace
 
@@ -17,15 +20,50 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Store, cluster_section, read_file
 from penncloud.platform.errors import ConfigurationError
 
+# The ports that need a certificate, each with the key for it.
+_TLS_PORTS: Final = {
+    "lb.clear_port": "lb.tls_key",
+    "lb.imaps_port": "imap.tls_key",
+    "lb.submissions_port": "smtp.tls_key",
+    "smtp.submissions_port": "smtp.tls_key",
+}
+
 
 class SavedSetup(msgspec.Struct, frozen=True):
-    """The shared configuration, and the `penncloud up` options of the machine that made the backup."""
+    """The shared configuration, and the `penncloud up` options of the machine that made the backup.
+
+    `withheld` are the keys that were left out, because the recovery key was not confirmed.
+    """
 
     cloud: CloudConfiguration = msgspec.field(default_factory=CloudConfiguration)
     host: str = ""
     advertise: str = ""
     single: bool = False
     has_external_store: bool = False
+    withheld: tuple[str, ...] = ()
+
+    def without_secrets(self) -> SavedSetup:
+        """Leave out passwords and private keys, and the certificates that are useless without these."""
+        values = self.cloud.values
+        names = tuple(
+            name for name in sorted(values) if shared.is_secret(name) or shared.is_file(name)
+        )
+        cloud = replace(self.cloud, values=shared.changed(values, dict.fromkeys(names)), paths={})
+        return replace(self, cloud=cloud, withheld=names)
+
+    def for_new_cloud(self, given: Collection[str]) -> SavedSetup:
+        """Return a setup that starts with the `given` keys, although other withheld ones are missing."""
+        missing = tuple(name for name in self.withheld if name not in given)
+        if "cluster.acme_names" in (*self.cloud.values, *given):
+            return replace(self, withheld=missing)
+        ports = {
+            name: port
+            for name, port in self.cloud.ports.items()
+            if _TLS_PORTS.get(name) not in missing
+        }
+        # Users of a cloud that had HTTPS must not send their passwords without it.
+        host = "" if "lb.tls_key" in missing else self.host
+        return replace(self, cloud=replace(self.cloud, ports=ports), host=host, withheld=missing)
 
     @property
     def text(self) -> str:

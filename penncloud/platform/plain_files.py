@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -107,6 +108,20 @@ def sync_directory(path: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
+
+
+@contextmanager
+def as_owner_of(directory: Path) -> Iterator[None]:
+    """Create files as the user of the servers, if root runs a command. Raises OSError."""
+    owner, user, group = directory.stat(), os.geteuid(), os.getegid()
+    if user == 0:
+        os.setegid(owner.st_gid)
+        os.seteuid(owner.st_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(user)
+        os.setegid(group)
 
 
 def replace_file(path: Path, content: bytes, mode: int) -> None:

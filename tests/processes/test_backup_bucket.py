@@ -8,9 +8,11 @@ import shutil
 from contextlib import closing
 from pathlib import Path
 
+import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import DirectoryLocked
+from penncloud.services.backup_plan.state import StoredPlan
 from penncloud.services.backups import bucket
 from penncloud.services.backups.bucket import BucketFailed, BucketFiles
 from penncloud.services.backups.files import BackupDamaged
@@ -25,6 +27,7 @@ from tests.services.test_backup_encryption import KEY
 from tests.services.test_backups import BackupTestCase
 from tests.waiting import PATIENCE_S, wait_until
 
+SECRET = "hunter2"
 ACCESS = tuple(s3_server.VARIABLES.values())
 
 
@@ -81,6 +84,7 @@ class DisasterTests(SynchronousTestCase):
         key = f"--key-file={Path(self.mktemp()).absolute()}"
         old = self.cluster("--domain=example.test", "--set=smtp.relay_port=2525")
         old.start()
+        old.penncloud("settings", "--secret=smtp.smart_host_password", stdin=SECRET.encode())
         self.user(old).sign_up("alice's password")
         # With `prefix`, a command is not forked from a process that lacks the credentials.
         old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"], prefix=["env"])
@@ -92,6 +96,18 @@ class DisasterTests(SynchronousTestCase):
         self.assertEqual(status(old)["check"]["problem"], "")
         old.penncloud("backup-plan", "run", "--now", "--check")
         self.assertEqual(len(status(old)["backups"]), 2)
+        cell = old.penncloud("kv", "get", "backup/cluster", "plan").stdout
+        stored = msgspec.json.decode(cell, type=StoredPlan)
+        self.assertEqual((stored.has_key, stored.credentials), (False, (ACCESS[0], "")))
+
+        # A target and a key that come from a frontend get the data, but no password.
+        other, admin = Path(self.mktemp()).absolute(), self.user(old, "admin")
+        admin.log_in("password")
+        admin.post_form("/admin/backups", {"target": str(other), "key": KEY.text})
+        wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
+        self.assertIn(b"the backups lack smtp.smart_host_password", admin.get("/admin/backups"))
+        saved = Repository(other, KEY).latest().configuration
+        self.assertEqual(("example.test" in saved, SECRET in saved), (True, False))
         old.stop()
         shutil.rmtree(old.layout.root)
 
@@ -105,14 +121,15 @@ class DisasterTests(SynchronousTestCase):
             self.user(new).log_in("alice's password")
             self.assertEqual(new.document.domain, "example.test")
             self.assertIn("relay_port = 2525", new.layout.configuration("smtp-1").read_text())
+            self.assertIn(SECRET, new.layout.configuration("smtp-1").read_text())
             self.assertTrue(status(new)["plan"]["paused"])
+        running.penncloud("backup-plan", "run", "--now")
+        self.assertEqual(status(running)["unconfirmed"], [])
 
     def cluster(self, *options):
         cluster = RunningCluster(self.mktemp(), ["--single", *options])
         self.addCleanup(cluster.kill_all)
         return cluster
 
-    def user(self, cluster):
-        return User(
-            f"http://localhost:{cluster.document.http[0].port}", "alice", timeout_s=PATIENCE_S
-        )
+    def user(self, cluster, name="alice"):
+        return User(f"http://localhost:{cluster.document.http[0].port}", name, timeout_s=PATIENCE_S)

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import imaplib
+import smtplib
+import socket
+import ssl
 import sys
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
@@ -45,6 +50,25 @@ def value(machine, name):
     return current_value(machine.layout, (), *name.split("."))
 
 
+def accepting(machine, context):
+    """Return which of the storage server and the metrics ports of a machine answer a certificate."""
+    own = [each for each in machine.document.servers if each.pid]
+    ports = [machine.document.storage[0].port, *(each.metrics_port for each in own)]
+    found = []
+    for port in filter(None, ports):
+        with (
+            context.wrap_socket(
+                socket.create_connection((machine.host, port), PATIENCE_S),
+                server_hostname=machine.host,
+            ) as connection,
+            contextlib.suppress(ConnectionError, ssl.SSLError),
+        ):
+            connection.sendall(b"GET;row;col\r\n")
+            if connection.recv(1):
+                found.append(port)
+    return found
+
+
 class LoopbackTests(SynchronousTestCase):
     def setUp(self):
         self.machines = Machines(self, namespaces=False)
@@ -56,14 +80,25 @@ class LoopbackTests(SynchronousTestCase):
         self.assertIn(ANY, third.output)
         self.assertIn("is running", third.run("node", "remove", "machine-1", expect=1))
         load.goes_on()
+        old_key = first.tls_context()
+        ports = accepting(third, old_key)
+        self.assertIn(third.document.storage[0].port, ports)
         first.destroy()
         until_status(second, "penncloud node remove machine-1")
-        self.assertIn("Removed machine-1", second.run("node", "remove", "machine-1"))
+        removal = second.run("node", "remove", "machine-1")
+        self.assertIn("Removed machine-1", removal)
+        self.assertIn("penncloud ca rotate", removal)
+        wait_until(lambda: not accepting(third, old_key), "its key is accepted", PATIENCE_S)
+        self.assertEqual(accepting(third, second.tls_context()), ports)
         fourth = self.machines.join(second)
         self.assertIn(ANY, fourth.output)
         self.assertEqual(value(fourth, "smtp.relay_port"), 2525)
         load.goes_on()
         load.check(fourth)
+        # The balancer has the new tokens of the mail servers, which it uses in turn.
+        for _ in range(3):
+            imaplib.IMAP4(third.host, value(third, "lb.imap_port"), PATIENCE_S).logout()
+            smtplib.SMTP(third.host, value(third, "lb.submission_port"), "test", PATIENCE_S).quit()
 
     @disaster
     def test_a_killed_join_is_repeated_or_completed(self):
@@ -111,6 +146,7 @@ class LoopbackTests(SynchronousTestCase):
         first.kill_all()
         second.run(*take_over)
         load.goes_on()
+        self.assertEqual(accepting(second, first.tls_context()), [])
         self.assertNotIn("machine-1", second.run("status"))
         load.check(self.machines.join(second))
 

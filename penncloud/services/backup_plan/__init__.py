@@ -4,6 +4,8 @@
 - `recovery_key`: the key of encrypted backups, as people write it down
 - `state`: what has been done, and what is due or wrong
 - `plans`: changes plan and state
+- `confirmations`: the plan that an administrator has confirmed, with its secrets
+- `permission`: what the plan in the table may do without a confirmation
 - `agent_calls`: asks an agent for the process that follows the plan
 - `feature`: the job and the findings
 """

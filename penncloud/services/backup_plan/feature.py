@@ -33,7 +33,7 @@ class BackupPlanFeature(Feature):
                 "id": "a random id",
                 "restored": "time of the latest restore",
                 "bucket": "empty; the blobs are in S3",
-                "plan": "JSON: the plan of automatic backups, the recovery key and the access key",
+                "plan": "JSON: the plan of automatic backups; until it is confirmed, also its keys",
                 "state": "JSON: the latest backups, and their check",
             },
         ),

@@ -1,13 +1,13 @@
 """Sets the plan of automatic backups, and records what has been done.
 
 Both are cells of `BACKUP_ROW`, which no release puts into backups. The raw view hides the plan, because it
-has the recovery key and the credentials of the bucket.
+has the recovery key and the credentials of the bucket until they are in `confirmations`.
 """
 
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backup_plan.plan import BadPlan, Plan, checked_plan, is_bucket
-from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backup_plan.state import Check, Made, State, StoredPlan, next_backup
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs import Job, JobKind
@@ -47,7 +47,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """The plan without its secrets, and how it goes. Times are Unix seconds.
 
     `latest` can also be a backup by command; `backups` are those in the target of the plan, newest first.
-    `problem` tells why the last attempt has failed, and `next` when the next one begins.
+    `problem` tells why the last attempt has failed, and `next` when the next one begins. `unconfirmed` is
+    what the latest backup has left out until `penncloud backup-plan set` confirms the plan.
     """
 
     plan: Plan | None
@@ -59,6 +60,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     running: bool
     problem: str
     next: float | None
+    unconfirmed: list[str]
 
 
 @frozen
@@ -87,7 +89,7 @@ class BackupPlans:
         problem = job.error if job.failures and is_due else ""
         return BackupStatus(
             plan=stored.plan if stored else None,
-            key_id=stored.key.id if stored else "",
+            key_id=key_id(stored.fingerprint) if stored else "",
             access_key_id=stored.credentials[0] if stored and stored.credentials else "",
             latest=state.latest,
             backups=list(reversed(state.kept)),
@@ -95,6 +97,7 @@ class BackupPlans:
             running=is_due and (job.lease is not None or not problem),
             problem=problem,
             next=job.due if problem else None if due is None else max(due, self._now()),
+            unconfirmed=list(state.unconfirmed),
         )
 
     async def machines(self) -> list[str]:
@@ -111,36 +114,54 @@ class BackupPlans:
         key: RecoveryKey | None = None,
         is_new_key: bool = False,
         credentials: tuple[str, str] | None = None,
+        confirm: Callable[[StoredPlan, bool], Awaitable[StoredPlan]] | None = None,
     ) -> RecoveryKey | None:
         """Store a plan. Return the recovery key if it was made here: nothing shows it again.
 
         Without `key` or `credentials`, those of the present plan stay; two empty texts remove the
-        credentials. With another target or key, a backup begins at once. Raises BadPlan, UpgradePending.
+        credentials. With another target or key, a backup begins at once. Only commands can pass
+        `Confirmations.confirm`. Raises BadPlan, UpgradePending.
         """
         plan = await self._with_machine(checked_plan(plan))
         credentials = credentials and _checked_credentials(credentials)
         await self._common.migrations.require_upgrade("automatic backups")
         fresh = RecoveryKey.generate(self._common.environment.entropy)
 
-        def change(cells: _Cells) -> _Cells:
+        def merged(cells: _Cells) -> StoredPlan:
             old = cells.stored
-            is_same_place = old is not None and _place(old.plan) == _place(plan)
-            chosen = key or (fresh if old is None or is_new_key else old.key)
-            # Until there is a backup, the right key for a target with older backups can be given.
-            is_key_fixed = is_same_place and (chosen == fresh or cells.state.kept)
-            if is_key_fixed and old is not None and chosen != old.key:
-                raise BadPlan("the backups in a target have one key: choose a new target, too")
             access = credentials or (old.credentials if old else None)
             has_access = is_bucket(plan.target) and access != ("", "")
-            state = cells.state if is_same_place else State(cells.state.latest)
-            return _Cells(
-                StoredPlan(plan, chosen.secret, access if has_access else None),
-                replace(state, is_target_known=False),
-            )
+            secret = (key or fresh).secret if key or old is None or is_new_key else old.secret
+            new = StoredPlan(plan, secret, access if has_access else None)
+            if old is not None and new.fingerprint == old.fingerprint:
+                # A confirmed key that is typed into the console stays out of the table.
+                return new if confirm else replace(new, secret=old.secret)
+            # Until there is a backup, the right key for a target with older backups can be given.
+            if _is_current(new, cells) and (secret == fresh.secret or cells.state.kept):
+                raise BadPlan("the backups in a target have one key: choose a new target, too")
+            return new
+
+        confirmed = None
+        if confirm is not None:
+            new = merged((await self._read())[0])
+            confirmed = await confirm(new, key is not None or new.secret == fresh.secret)
+
+        def change(cells: _Cells) -> _Cells:
+            stored = confirmed or merged(cells)
+            state = cells.state if _is_current(stored, cells) else State(cells.state.latest)
+            if confirmed and state.unconfirmed and not plan.paused:
+                state = replace(state, wants_backup=True, unconfirmed=())
+            return _Cells(stored, replace(state, is_target_known=False))
 
         stored = (await self._change_and_run(change)).stored
         await self._common.audit.record(actor, "plan backups", plan.target)
-        return fresh if stored is not None and stored.key == fresh else None
+        return fresh if stored is not None and stored.fingerprint == fresh.fingerprint else None
+
+    async def exchange(self, old: StoredPlan, new: StoredPlan) -> None:
+        """Store another form of the plan, unless it has changed."""
+        await self._change(
+            lambda cells: _Cells(new if cells.stored == old else cells.stored, cells.state)
+        )
 
     async def pause(self, actor: str, *, is_paused: bool) -> None:
         """Stop or continue the schedule. A backup in progress ends normally. Raises NoPlan."""
@@ -176,7 +197,7 @@ class BackupPlans:
 
     async def is_key(self, key: RecoveryKey) -> bool:
         """Return whether this is the recovery key of the plan. Raises NoPlan."""
-        return hmac.compare_digest(_required((await self.read())[0]).secret, key.secret)
+        return hmac.compare_digest(_required((await self.read())[0]).fingerprint, key.fingerprint)
 
     async def adopt(self, saved: StoredPlan | None) -> bool:
         """After a restore, take the backup's plan if the cloud has none, and return whether it was taken.
@@ -220,6 +241,9 @@ class BackupPlans:
 
     async def record_check(self, stored: StoredPlan, check: Check) -> None:
         await self._record(stored, check=check, wants_check=False)
+
+    async def record_unconfirmed(self, stored: StoredPlan, texts: tuple[str, ...]) -> None:
+        await self._record(stored, unconfirmed=texts)
 
     async def record_kept(self, stored: StoredPlan, kept: Sequence[Made]) -> None:
         await self._record(stored, kept=tuple(kept[-_MAX_LISTED:]))
@@ -293,10 +317,10 @@ def _is_current(stored: StoredPlan, cells: _Cells) -> bool:
 
 
 def _checked_credentials(credentials: tuple[str, str]) -> tuple[str, str]:
-    key_id, secret = (each.strip() for each in credentials)
-    if bool(key_id) != bool(secret):
+    access_id, secret = (each.strip() for each in credentials)
+    if bool(access_id) != bool(secret):
         raise BadPlan("a bucket needs both the id of the access key and its secret")
-    both = key_id + secret
+    both = access_id + secret
     if len(both) > _MAX_CREDENTIAL_CHARACTERS or not (both.isascii() and both.isprintable()):
         raise BadPlan("the access key is too long, or has characters other than ASCII")
-    return key_id, secret
+    return access_id, secret

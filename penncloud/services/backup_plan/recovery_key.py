@@ -17,6 +17,7 @@ from attrs import field, frozen
 from penncloud.platform.errors import ConfigurationError
 
 _SECRET_BYTES: Final = 16
+FINGERPRINT_BYTES: Final = 32
 _CHECKSUM_BYTES: Final = 4
 _LENGTH: Final = 32
 _ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
@@ -31,6 +32,10 @@ _MAX_TEXT_CHARACTERS: Final = 10_000
 
 class BadKey(ConfigurationError):
     """A text is not a recovery key. The message does not quote it."""
+
+
+def key_id(fingerprint: bytes) -> str:
+    return fingerprint.hex()[:8]
 
 
 @frozen
@@ -81,9 +86,14 @@ class RecoveryKey:
         return "-".join(re.findall("....", characters))
 
     @property
+    def fingerprint(self) -> bytes:
+        """Stands for the key where that must not be. It is longer than a key."""
+        return hashlib.sha256(b"penncloud key id " + self.secret).digest()
+
+    @property
     def id(self) -> str:
         """Tells keys apart. It is not secret."""
-        return hashlib.sha256(b"penncloud key id " + self.secret).hexdigest()[:8]
+        return key_id(self.fingerprint)
 
     @property
     def _checksum(self) -> bytes:

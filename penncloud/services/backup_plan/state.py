@@ -7,26 +7,42 @@ from typing import Final
 import msgspec
 
 from penncloud.services.backup_plan.plan import HOURS, Plan, next_time
-from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.recovery_key import FINGERPRINT_BYTES, RecoveryKey
 from penncloud.services.base.findings import Finding, Level
 
 # Without a plan, we do not know how often backups are meant to be made.
 MAX_MANUAL_AGE_S: Final = 8 * 86400
 # A backup is overdue when two in a row were missed, and it has had this time to run.
 _GRACE_S: Final = 3600
+HOW_TO_CONFIRM: Final = (
+    "run `penncloud backup-plan set TARGET --key-file -` on a machine of the cloud"
+)
 _SUBJECT: Final = "backups"
 _URL: Final = "/admin/backups"
 
 
 class StoredPlan(msgspec.Struct, frozen=True):
-    """A plan with its secrets. Without `credentials` (id and secret), a bucket gets those of the machine."""
+    """A plan with its secrets. Without `credentials` (id and secret), a bucket gets those of the machine.
+
+    Where `confirmations` has the secrets, `secret` is the fingerprint of the key, and `credentials` has only
+    the id. New fields would be lost whenever 0.4 writes the cell.
+    """
 
     plan: Plan
     secret: bytes
     credentials: tuple[str, str] | None = None
 
     @property
+    def has_key(self) -> bool:
+        return len(self.secret) != FINGERPRINT_BYTES
+
+    @property
+    def fingerprint(self) -> bytes:
+        return self.key.fingerprint if self.has_key else self.secret
+
+    @property
     def key(self) -> RecoveryKey:
+        """The key, if `has_key`."""
         return RecoveryKey(self.secret)
 
 
@@ -63,6 +79,7 @@ class State(msgspec.Struct, frozen=True):
     wants_backup: bool = False
     wants_check: bool = False
     is_target_known: bool = False  # it has had backups since the plan was last saved
+    unconfirmed: tuple[str, ...] = ()  # what the latest run has not done for lack of a confirmation
 
     @property
     def is_damaged(self) -> bool:
@@ -103,6 +120,9 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
             "`penncloud backup TARGET --verify` lists them; restore them, or delete them permanently."
             " Until then, no old backup is removed",
         )
+    if state.unconfirmed:
+        text = f"until the plan is confirmed, {' and '.join(state.unconfirmed)}"
+        add("warn", "unconfirmed", text, HOW_TO_CONFIRM)
     if plan is not None and plan.paused:
         add("warn", "paused", "automatic backups are paused", "`penncloud backup-plan resume`")
     return found

@@ -6,16 +6,23 @@ Each step is recorded when it is complete, so a run after a crash repeats only t
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.backup_plan.plan import names_to_remove
+from penncloud.services.backup_plan.permission import Permission
 from penncloud.services.backup_plan.plans import BackupPlans
-from penncloud.services.backup_plan.state import Check, Made, State, StoredPlan, next_backup
+from penncloud.services.backup_plan.state import (
+    HOW_TO_CONFIRM,
+    Check,
+    Made,
+    State,
+    StoredPlan,
+    next_backup,
+)
 from penncloud.services.backups.contents import describe_gaps, verify_backup
 from penncloud.services.backups.files import BackupDamaged
 from penncloud.services.backups.repository import Manifest, NoSuchBackup, Repository, ShowProgress
@@ -30,7 +37,10 @@ def made_of(repository: Repository, manifest: Manifest) -> Made:
 
 @frozen
 class PlannedRun:
-    """`back_up(is_full)` writes a backup to `repository`, which is the target of the plan `stored`."""
+    """`back_up(is_full)` writes a backup to `repository`, which is the target of the plan `stored`.
+
+    `confirmed` is as in `Permission`, and `withheld` are the keys of the configuration that need it.
+    """
 
     environment: Environment
     plans: BackupPlans
@@ -39,6 +49,12 @@ class PlannedRun:
     back_up: Callable[[bool], Awaitable[Manifest]]
     report: Callable[[str], None]
     progress: ShowProgress
+    confirmed: StoredPlan | None = None
+    withheld: Sequence[str] = ()
+
+    @property
+    def _permission(self) -> Permission:
+        return Permission(self.stored, self.confirmed)
 
     async def run(self, *, backup: bool = False, check: bool = False) -> State:
         """Run the steps that are due or requested, and return the new state."""
@@ -48,12 +64,18 @@ class PlannedRun:
                 f"the backups in {self.repository.label} are gone. Is their disk mounted?"
                 " To begin anew there, save the plan again"
             )
+        if self.repository.exists() and not self._permission.is_key_confirmed:
+            self.repository.prove_key()
         self.repository.open_to_write()
         # Read under the lock, because another run may just have ended.
         state = await self._state()
         due = next_backup(self.stored.plan, state)
         if backup or (not check and due is not None and due <= self.environment.now()):
             manifest = await self.back_up(state.is_damaged)
+            if (waiting := self._permission.waiting(self.withheld)) != state.unconfirmed:
+                await self.plans.record_unconfirmed(self.stored, waiting)
+            for text in waiting:
+                self.report(f"Until the plan is confirmed, {text}: {HOW_TO_CONFIRM}")
             await self.plans.record_backup(made_of(self.repository, manifest), self.stored)
             state = await self._state()
         if state.kept and (check or state.wants_check):
@@ -88,7 +110,7 @@ class PlannedRun:
         latest = state.kept[-1].name
         # Backups with later names are from a clock that was wrong, and must not displace the others.
         earlier = [name for name in self.repository.names() if name <= latest]
-        if removed := names_to_remove(self.stored.plan, earlier):
+        if removed := self._permission.names_to_remove(earlier):
             self.repository.remove(*removed)
             self.report(f"Removed {', '.join(removed)}")
         known = {each.name: each for each in state.kept}

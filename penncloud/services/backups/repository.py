@@ -212,6 +212,16 @@ class Repository:
             f" {encrypted[1].decode()}, but this one has {self.key.id}"
         )
 
+    def prove_key(self) -> None:
+        """Like `check`, but also refuse a key that somebody has made to have the same short id."""
+        self.check()
+        names = self.names()
+        for path in (_LATEST, *map(_manifest_path, names)):
+            with contextlib.suppress(BackupDamaged):
+                if not names or read_file(self._files, path) is not None:
+                    return
+        raise WrongKey(f"the recovery key opens none of the backups in {self.label}")
+
     def remove_incomplete(self) -> None:
         """Delete incomplete backups, and packs and layers that no backup uses."""
         stored = {name for folder in FOLDERS for name in self._files.sizes(folder)}

@@ -51,7 +51,10 @@ async def get_backups(call: Call) -> BackupStatus:
     UPGRADE_PENDING,
 )
 async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
-    """Set the plan of automatic backups. With a new target, a backup begins at once."""
+    """Set the plan of automatic backups. With a new target, a backup begins at once.
+
+    With a new key, backups lack the configuration's secrets until `penncloud backup-plan set` confirms it.
+    """
     has_credentials = (body.access_key_id, body.secret_access_key) != (None, None)
     credentials = body.access_key_id or "", body.secret_access_key or ""
     key = await call.cloud.backup_plans.set(
@@ -66,7 +69,7 @@ async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
 
 @api.route("DELETE", "/backups/plan")
 async def remove_backup_plan(call: Call) -> None:
-    """End automatic backups, and forget their keys. The backups stay in the target."""
+    """End automatic backups, and forget keys that are not confirmed. The backups stay in the target."""
     await call.cloud.backup_plans.remove(call.user)
 
 

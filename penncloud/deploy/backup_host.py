@@ -1,0 +1,185 @@
+"""What automatic backups take from the machine that makes them, and where it finds the confirmed plan."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from os.path import expanduser, realpath
+from pathlib import Path
+from typing import Final
+
+from attrs import evolve, frozen
+from twisted.internet.defer import CancelledError, Deferred, maybeDeferred, succeed
+from twisted.internet.task import deferLater
+from twisted.logger import Logger
+
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.saved_setup import SavedSetup
+from penncloud.deploy.topology import ROLES
+from penncloud.platform.config import Cluster, read_file
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.plain_files import as_owner_of, replace_file
+from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.services.backup_plan.agent_calls import AGENT_DATA_VERSION
+from penncloud.services.backup_plan.confirmations import Confirmations
+from penncloud.services.backup_plan.permission import NotConfirmed, Permission
+from penncloud.services.backup_plan.plan import is_bucket, parse_target
+from penncloud.services.backup_plan.plans import BackupPlans
+from penncloud.services.common import Common
+from penncloud.store.client.connect import connect_table
+from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.coordinator.state import Record
+
+RETRY_S: Final = 30.0
+# Our units can write here, but not below /etc.
+_STATE_DIRECTORY: Final = Path("/var/lib/penncloud")
+# The names in a data directory that have a meaning, also while they do not exist.
+_OWN_NAMES: Final = re.compile(
+    rf"(LOCK|LEFT|JOINING|RESTORING|cluster\.json|tls|etc|logs|({'|'.join(ROLES)})-[0-9]+)(\..*)?"
+)
+
+
+@frozen
+class BackupHost:
+    """A machine with a data directory (`layout`) or a file (`config`). Methods raise ConfigurationError."""
+
+    cluster: Cluster
+    layout: Layout | None = None
+    config: str = ""
+
+    def read_setup(self) -> SavedSetup:
+        if self.layout is not None:
+            return SavedSetup.of_directory(self.layout)
+        if not self.config:
+            raise ConfigurationError("it is known only with --data or --config")
+        return SavedSetup.of_file(self.config)
+
+    def check_directory(self, permission: Permission) -> None:
+        """Refuse an unconfirmed target among the files of the servers, where it could stop them."""
+        target = parse_target(permission.stored.plan.target)
+        if not (is_bucket(target) or permission.is_target_confirmed) and self._is_own_place(target):
+            raise NotConfirmed(
+                "the directory is among the cloud's own files, so it needs a confirmation"
+            )
+
+    def _is_own_place(self, directory: str) -> bool:
+        path = Path(realpath(expanduser(directory)))
+        places = [self.cluster.tls_dir]
+        if self.config:
+            places += [keys.get("data_dir", "") for keys in read_file(self.config).values()]
+        if self.layout is not None:
+            root = Path(realpath(self.layout.root))
+            names = (each.name for each in (path, *path.parents) if each.parent == root)
+            places += [str(root / name) for name in names if _OWN_NAMES.fullmatch(name)]
+        return any(path.is_relative_to(realpath(each)) for each in places if each)
+
+    @asynccontextmanager
+    async def confirmations(
+        self, environment: Environment, plans: BackupPlans
+    ) -> AsyncIterator[Confirmations]:
+        """`environment` has an administrator's certificate."""
+        if self.cluster.store.url or not self.cluster.coordinators:
+            # With PostgreSQL, a cloud of `up` has one machine. Others can have more, which lack this file.
+            is_alone = self.layout is not None
+            yield Confirmations(plans, _FileRecords(self._directory), lambda: succeed(is_alone))
+            return
+        coordinators = CoordinatorClient(environment, self.cluster)
+
+        async def can_hide() -> bool:
+            agents = [node for node in (await coordinators.view()).nodes if node.role == "agent"]
+            return all(each.data_version >= AGENT_DATA_VERSION for each in agents)
+
+        coordinators.start()
+        try:
+            yield Confirmations(plans, coordinators, can_hide)
+        finally:
+            await coordinators.stop()
+
+    @property
+    def _directory(self) -> Path:
+        if self.layout is not None:
+            return self.layout.etc
+        beside = Path(self.config).absolute().parent
+        is_installed = beside.is_relative_to("/etc") and _STATE_DIRECTORY.is_dir()
+        return _STATE_DIRECTORY if is_installed else beside
+
+
+@frozen
+class _FileRecords:
+    """Stands for the `Records` in a cloud without coordinators. It takes whole names, and has no versions."""
+
+    directory: Path
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        path = self.directory / f"{prefix}.json"
+        try:
+            return {prefix: Record(value=path.read_bytes())}
+        except FileNotFoundError:
+            return {}
+        except OSError as error:
+            raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        try:
+            with as_owner_of(self.directory):
+                replace_file(self.directory / f"{name}.json", value, 0o600)
+        except OSError as error:
+            raise ConfigurationError(f"{self.directory}: {error.strerror}") from error
+
+
+class PlanProtection:
+    """Creates the record of the confirmed plan when an agent starts.
+
+    If that were left to the first backup, whoever sets the first plan would have it confirmed.
+    """
+
+    log = Logger()
+
+    def __init__(self, environment: Environment, host: BackupHost) -> None:
+        tls_dir = host.cluster.tls_dir
+        self._environment = evolve(
+            environment, credentials=Credentials.at(tls_dir, ADMIN) if tls_dir else None
+        )
+        self._host = host
+        self._running: Deferred[None] | None = None
+
+    def start(self) -> None:
+        cluster, credentials = self._host.cluster, self._environment.credentials
+        # An agent without the administrator's key makes no backups.
+        has_key = credentials is None or Path(credentials.key).exists()
+        if has_key and (cluster.coordinators or cluster.store.url):
+            self._running = Deferred.fromCoroutine(self._run())
+
+    async def stop(self) -> None:
+        running, self._running = self._running, None
+        if running is not None:
+            running.cancel()
+            with suppress(CancelledError):
+                await running
+
+    async def _run(self) -> None:
+        pause_s = 0.0
+        while True:
+            await deferLater(self._environment.reactor, pause_s)
+            pause_s = min(RETRY_S, 2 * pause_s + 1)
+            try:
+                await self._protect()
+            except (PennCloudError, ValueError) as error:
+                self.log.debug("the plan of backups is not protected yet: {why}", why=str(error))
+            else:
+                return
+            if self._running is None:  # A call has turned the cancellation into its own error.
+                return
+
+    async def _protect(self) -> None:
+        environment, cluster = self._environment, self._host.cluster
+        table = connect_table(environment, cluster)
+        table.start()
+        try:
+            plans = BackupPlans(Common(table, environment, cluster))
+            async with self._host.confirmations(environment, plans) as confirmations:
+                await confirmations.protect()
+        finally:
+            await maybeDeferred(table.stop)

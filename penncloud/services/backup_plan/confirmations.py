@@ -1,0 +1,101 @@
+"""The plan that an administrator has confirmed with a command, in a record that no frontend can access.
+
+The record has the recovery key and the access key, so that the table needs neither. Agents of 0.4 look for
+them in the table, where they stay until all agents are upgraded.
+
+A cloud without the record is new, or comes from 0.4, whose agents gave every plan all secrets. The plan that
+it has at that moment counts as confirmed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.backup_plan.permission import Permission, endpoint_of
+from penncloud.services.backup_plan.plans import BackupPlans
+from penncloud.services.backup_plan.state import StoredPlan
+from penncloud.store.coordinator.records import Records, read_record, update_record
+
+RECORD: Final = "confirmed-backup-plan"
+# The errors of a group of coordinators with one of 0.3, which has no records.
+_NO_RECORDS: Final = ("BAD_MESSAGE", "OLD_COORDINATOR")
+
+
+@frozen
+class Confirmations:
+    """`can_hide` returns whether every agent reads `records`. Methods raise their errors, and Unavailable."""
+
+    plans: BackupPlans
+    records: Records
+    can_hide: Callable[[], Awaitable[bool]]
+
+    async def permission(self) -> Permission | None:
+        """Like `protect`, but the data is also backed up if there can be no record."""
+        try:
+            return await self.protect()
+        except CallFailed as error:
+            if error.code not in _NO_RECORDS:
+                raise
+            stored, _ = await self.plans.read()
+            return Permission(stored, stored) if stored else None
+        except ConfigurationError:
+            stored, _ = await self.plans.read()
+            return Permission(stored) if stored else None
+
+    async def protect(self) -> Permission | None:
+        """Create the record, take its secrets out of the table, and return what the plan may do."""
+        stored, _ = await self.plans.read()
+        value = await update_record(
+            self.records, RECORD, lambda old: old or msgspec.json.encode(stored)
+        )
+        if stored is None:
+            return None
+        confirmed = _decode(value)
+        hidden = await self._for_table(stored, confirmed)
+        if hidden != stored:
+            await self.plans.exchange(stored, hidden)
+        return Permission(hidden, confirmed)
+
+    async def confirm(self, stored: StoredPlan, is_key_shown: bool) -> StoredPlan:
+        """Confirm a plan whose target an administrator has named, and return its form for the table.
+
+        A key that only the table has may be that of an attacker. So it is confirmed only if it was shown.
+        """
+        await self.protect()
+        before = Permission(stored, _decode((await read_record(self.records, RECORD)).value))
+        confirmed = before.with_secrets
+        if not (is_key_shown or before.is_key_confirmed):
+            confirmed = replace(confirmed, secret=confirmed.fingerprint)
+        return await self._write(stored, confirmed)
+
+    async def confirm_restored(self, saved: StoredPlan, target: str) -> StoredPlan:
+        """Like `confirm`, for the plan in a backup that an administrator has read from `target`."""
+        confirmed = replace(saved, plan=replace(saved.plan, target=target))
+        if endpoint_of(target) != endpoint_of(saved.plan.target):
+            confirmed = replace(confirmed, credentials=None)
+        return await self._write(saved, confirmed)
+
+    async def forget(self) -> None:
+        """Delete the secrets. The record stays, so that the next plan is not taken for one of 0.4."""
+        await update_record(self.records, RECORD, lambda _: b"null")
+
+    async def _write(self, stored: StoredPlan, confirmed: StoredPlan) -> StoredPlan:
+        hidden = await self._for_table(stored, confirmed)
+        await update_record(self.records, RECORD, lambda _: msgspec.json.encode(confirmed))
+        return hidden
+
+    async def _for_table(self, stored: StoredPlan, confirmed: StoredPlan | None) -> StoredPlan:
+        hidden = Permission(stored, confirmed).without_secrets
+        return hidden if hidden == stored or await self.can_hide() else stored
+
+
+def _decode(value: bytes) -> StoredPlan | None:
+    decoded: StoredPlan | None = msgspec.json.decode(value or b"null", type=StoredPlan | None)
+    return decoded

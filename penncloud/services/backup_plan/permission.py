@@ -1,0 +1,118 @@
+"""What the process that makes backups may do for the plan in the table. Pure.
+
+Every frontend can read and write that plan, and the process has greater rights: it reads the configuration,
+has the machine's credentials, and deletes backups. It uses them only as far as the confirmed plan allows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backup_plan.plan import is_bucket, names_to_remove, parse_target
+from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.state import HOW_TO_CONFIRM, StoredPlan
+from penncloud.store.client.bucket_url import BucketUrl
+
+
+class NotConfirmed(ConfigurationError):
+    def __init__(self, problem: str) -> None:
+        super().__init__(f"{problem}: {HOW_TO_CONFIRM}")
+
+
+def endpoint_of(target: str) -> str:
+    """Return the server of a bucket; "" for Amazon's, and for a directory. Raises ConfigurationError."""
+    address = parse_target(target)
+    return BucketUrl.parse(address).endpoint if is_bucket(address) else ""
+
+
+@frozen
+class Permission:
+    """`stored` is the plan in the table. `confirmed` has its key only if an administrator has shown it."""
+
+    stored: StoredPlan
+    confirmed: StoredPlan | None = None
+
+    @property
+    def is_key_confirmed(self) -> bool:
+        """Whether the backups may have the secrets of the configuration."""
+        confirmed = self.confirmed
+        return bool(
+            confirmed and confirmed.has_key and confirmed.fingerprint == self.stored.fingerprint
+        )
+
+    @property
+    def is_target_confirmed(self) -> bool:
+        return self.confirmed is not None and self.confirmed.plan.target == self.stored.plan.target
+
+    @property
+    def with_secrets(self) -> StoredPlan:
+        """The plan with the confirmed secrets to which it refers."""
+        plan, confirmed = self.stored, self.confirmed
+        if confirmed and self.is_key_confirmed:
+            plan = replace(plan, secret=confirmed.secret)
+        if (
+            confirmed
+            and confirmed.credentials
+            and plan.credentials == (confirmed.credentials[0], "")
+        ):
+            plan = replace(plan, credentials=confirmed.credentials)
+        return plan
+
+    @property
+    def without_secrets(self) -> StoredPlan:
+        """The plan for the table, which only refers to the confirmed secrets."""
+        plan, confirmed = self.stored, self.confirmed
+        if self.is_key_confirmed:
+            plan = replace(plan, secret=plan.fingerprint)
+        if confirmed and plan.credentials and plan.credentials == confirmed.credentials:
+            plan = replace(plan, credentials=(plan.credentials[0], ""))
+        return plan
+
+    @property
+    def saved(self) -> StoredPlan:
+        """The plan for the backups that have its key."""
+        return self.with_secrets if self.is_key_confirmed else self.stored
+
+    def key(self) -> RecoveryKey:
+        """Raises NotConfirmed."""
+        if not self.with_secrets.has_key:
+            raise NotConfirmed("the cloud does not have the recovery key")
+        return self.with_secrets.key
+
+    def credentials(self, blobs: str) -> tuple[str, str] | None:
+        """Return the access key for the target, or None for that of the machine. Raises NotConfirmed.
+
+        A server gets signatures and the token of a session, which it can use elsewhere. So a key that the
+        table lacks goes only to Amazon, to the confirmed server, and to that of `blobs` in [store].
+        """
+        own, found = self.stored.credentials, self.with_secrets.credentials
+        if own and all(own):
+            return own
+        if found and not all(found):
+            raise ConfigurationError(
+                "the cloud does not have the secret access key: save it in the plan again"
+            )
+        known = filter(None, (blobs, self.confirmed.plan.target if self.confirmed else ""))
+        if endpoint_of(self.stored.plan.target) not in ("", *map(endpoint_of, known)):
+            raise NotConfirmed("this endpoint needs an access key of its own, or a confirmation")
+        return found
+
+    def names_to_remove(self, names: Sequence[str]) -> list[str]:
+        """Return the backups that neither of the two plans keeps."""
+        removed = set(names_to_remove(self.stored.plan, names))
+        if self.confirmed and self.is_key_confirmed:
+            removed.intersection_update(names_to_remove(self.confirmed.plan, names))
+        return sorted(removed)
+
+    def waiting(self, withheld: Sequence[str]) -> tuple[str, ...]:
+        """Say what waits for a confirmation. `withheld` are the keys that need a confirmed recovery key."""
+        if not (self.confirmed and self.is_key_confirmed):
+            return (f"the backups lack {', '.join(withheld)}",) if withheld else ()
+        plan, confirmed = self.stored.plan, self.confirmed.plan
+        counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
+        keeps_fewer = any(getattr(plan, each) < getattr(confirmed, each) for each in counts)
+        return ("as many backups are kept as before",) if keeps_fewer else ()
