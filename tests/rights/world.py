@@ -60,12 +60,10 @@ class World:
             self.servers.clock.advance(_JOB_DELAY_S)
             self.servers.run_jobs()
         self._use_credentials()
-        self.end_with(ADMIN, "DELETE /api/v1/groups/lab/members/former")
         self.end_with(ADMIN, 'PATCH /api/v1/users/demoted {"administrator": false}')
         self.end_with(ADMIN, 'PATCH /api/v1/users/disabled {"enabled": false}')
         self.earlier = self.servers.snapshot()
-        # No job runs afterwards, because cleaning up must not be what ends a right.
-        self.end_rights(self.servers)
+        self.end_rights(self.servers, crashes=True)
         self.present = self.servers.snapshot()
         app = TOTP("A" * 32)
         self.define(None, app_secret=app.secret, code=app.at(self.servers.cloud.environment.now()))
@@ -93,9 +91,18 @@ class World:
         """Add a request to those with which rights end."""
         self._endings.append((self._logins[user], self.fill(request, thing, user)))
 
-    def end_rights(self, servers: Servers) -> None:
+    def end_rights(self, servers: Servers, *, crashes: bool = False) -> None:
+        """End the rights without running jobs, because cleaning up must not be what ends a right.
+
+        crashes: what the removal from the group writes after the group's own row is lost, too.
+        """
         for login, request in self._endings:
             _require(servers, login, request)
+        before = servers.snapshot()
+        self.send(ADMIN, "DELETE /api/v1/groups/lab/members/former", servers=servers)
+        if crashes:
+            written = list(servers.take_changes())
+            servers.forget(written[written.index("groups") + 1 :], before)
 
     def login(self, role: str, thing: Thing, scope: str) -> Login:
         """Return the credentials of a role. The token of a user has only `scope`."""
