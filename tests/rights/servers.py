@@ -154,7 +154,7 @@ class Servers:
         return Snapshot(dict(self._table.rows()), self._table.version, self.clock.seconds())
 
     def take_changes(self) -> dict[str, bytes]:
-        """Return the rows that have changed since the last call, in that order, each with its new contents."""
+        """Return the rows that have changed since the last call, in that order, with their new cells."""
         changed = {}
         for row, original in self._table.originals.items():
             old, new = (
