@@ -130,7 +130,7 @@ class SystemdTests(SynchronousTestCase):
         machine, ann = self.machine, User(f"http://localhost:{port}", "ann", timeout_s=PATIENCE_S)
 
         def wait_for_pages():
-            self.wait_until(lambda: ann.request("GET", "/login").status == 200, "pages are served")
+            self.wait_until(lambda: ann.request("GET", "/").status < 400, "pages are served")
 
         def check(name):
             photo = BytesIO()
@@ -138,7 +138,9 @@ class SystemdTests(SynchronousTestCase):
             files = {"heic": photo.getvalue(), "avif": picture("AVIF"), "pdf": picture("PDF")}
             for extension, content in files.items():
                 ann.upload(f"{name}.{extension}", content)
-                self.assertIn(b"WEBP", ann.get(f"/files/{name}.{extension}?thumbnail=1"))
+                entries = json.loads(ann.get("/file/list?folder=root"))["entries"]
+                thumbnails = {each["name"]: each["thumbnail"] for each in entries}
+                self.assertIn(b"WEBP", ann.get(thumbnails[f"{name}.{extension}"]))
             return machine.run("penncloud", "doctor", f"--data={data}", expect=None).stdout
 
         wait_for_pages()
