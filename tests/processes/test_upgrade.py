@@ -1,10 +1,10 @@
-"""Upgrade from the previous release, machine by machine, while the cloud is in use.
+"""Upgrade from an earlier release, machine by machine, while the cloud is in use.
 
-`penncloud-0.3.0.tar.xz` is the code of that release, which runs with the present dependencies. Replace it
-as docs/developing/releasing.md says:
+The archives have the code of releases, which runs with the present dependencies. `RELEASE` is the last one
+whose data needs a migration. Replace `LAST_RELEASE` as docs/developing/releasing.md says:
 
-    git archive 66ecd9a6 penncloud static twisted ':!static/vendor' |
-        xz -9e >tests/processes/penncloud-0.3.0.tar.xz
+    git archive 233cdc49 penncloud static twisted ':!static/vendor' |
+        xz -9e >tests/processes/penncloud-0.4.0.tar.xz
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
 RELEASE = Path(__file__).parent / "penncloud-0.3.0.tar.xz"
+LAST_RELEASE = Path(__file__).parent / "penncloud-0.4.0.tar.xz"
 PASSWORD = "alice's password"
 STORE = ("coordinator", "storage")
 # Roles of each machine. They have the loopback addresses 127.0.0.1, 127.0.0.2 ...

@@ -23,7 +23,7 @@ from tests.disasters import disaster
 from tests.processes.cluster import ROOT, program_environment
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
-from tests.processes.test_upgrade import ATTEMPT_S, PASSWORD, RELEASE, STORE, Load
+from tests.processes.test_upgrade import ATTEMPT_S, LAST_RELEASE, PASSWORD, RELEASE, STORE, Load
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -113,10 +113,12 @@ def retry(request):
 
 @disaster
 class ClusterUpgradeTests(SynchronousTestCase):
+    archive = LAST_RELEASE
+
     def setUp(self):
         directory = Path(self.mktemp()).absolute()
         self.release = directory / "release"
-        shutil.unpack_archive(RELEASE, self.release)
+        shutil.unpack_archive(self.archive, self.release)
         compileall.compile_dir(self.release, quiet=1)
         shutil.copytree(ROOT / "static/vendor", self.release / "static/vendor")
         authority = TestAuthority(str(directory))
@@ -194,3 +196,7 @@ class ClusterUpgradeTests(SynchronousTestCase):
             return good - others >= AWAITED and "copies" not in others and has_data and not is_bad
 
         wait_until(is_ready, lambda: str(findings), PATIENCE_S, 2.0)
+
+
+class UpgradeWithMigrationTests(ClusterUpgradeTests):
+    archive = RELEASE
