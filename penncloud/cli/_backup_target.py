@@ -15,6 +15,7 @@ from penncloud.cli._command import read_input
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import sync_directory
 from penncloud.platform.typed_text import decode_typed
+from penncloud.services.backup_plan.plan import is_bucket, parse_target
 from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.repository import Repository
 from penncloud.services.backups.targets import open_target
@@ -26,6 +27,12 @@ _MAX_KEY_FILE_BYTES: Final = 8192
 def add_target_options(parser: argparse.ArgumentParser, key_help: str) -> None:
     parser.add_argument("target", metavar="TARGET", help=TARGET_HELP)
     parser.add_argument("--key-file", metavar="FILE", type=key_file, help=key_help)
+
+
+def plan_target(text: str) -> str:
+    """Return a target as a plan has it. Raises ConfigurationError."""
+    target = parse_target(text)
+    return target if is_bucket(target) else os.path.normpath(Path(target).expanduser().absolute())
 
 
 def key_file(text: str) -> str:

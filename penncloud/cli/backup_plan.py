@@ -8,7 +8,6 @@ import signal
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -19,6 +18,7 @@ from penncloud.cli._backup_target import (
     add_target_options,
     create_key_file,
     is_new_key_file,
+    plan_target,
     read_key,
 )
 from penncloud.cli._cloud import actor, change_cloud, with_cloud
@@ -37,7 +37,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import end_with_parent
 from penncloud.platform.sizes import size_text
 from penncloud.rpc.errors import CallFailed
-from penncloud.services.backup_plan.plan import HOURS, Plan, checked_plan, is_bucket, parse_target
+from penncloud.services.backup_plan.plan import HOURS, Plan, checked_plan, is_bucket
 from penncloud.services.backup_plan.plans import BackupStatus, NoPlan
 from penncloud.services.backup_plan.recovery_key import RecoveryKey
 from penncloud.services.backup_plan.state import HOW_TO_CONFIRM, StoredPlan
@@ -108,9 +108,7 @@ def add_to(commands: Any) -> None:
 
 
 def _set(arguments: argparse.Namespace) -> int:
-    target, path = parse_target(arguments.target), arguments.key_file
-    if not is_bucket(target):
-        target = os.path.normpath(Path(target).expanduser().absolute())
+    target, path = plan_target(arguments.target), arguments.key_file
     fields = ("machine", "every", "at", "zone", *_NUMBERS)
     changes = {name: value for name in fields if (value := getattr(arguments, name)) is not None}
     key = None if path is None or is_new_key_file(path) else read_key(path)
@@ -142,9 +140,9 @@ def _set(arguments: argparse.Namespace) -> int:
         _print_status(await cloud.backup_plans.status())
         async with open_confirmations(arguments, cloud) as confirmations:
             permission = await confirmations.permission()
-        if permission is not None and not permission.is_key_confirmed:
+        if permission is not None and not permission.may_save_secrets:
             print(
-                "The backups lack the configuration's passwords and private keys until their key is"
+                "The backups lack the configuration's passwords and private keys until the plan is"
                 f" confirmed: {HOW_TO_CONFIRM}"
             )
         return DONE
@@ -244,7 +242,7 @@ def _run(arguments: argparse.Namespace) -> int:
         if cluster.machine and stored.plan.machine not in ("", cluster.machine):
             raise ConfigurationError(f"run this on {stored.plan.machine}, which has the directory")
         setup = source.read_setup()
-        if setup is not None and not permission.is_key_confirmed:
+        if setup is not None and not permission.may_save_secrets:
             setup = setup.without_secrets()
         source.host.check_directory(permission)
         credentials = permission.credentials(cluster.store.blobs)

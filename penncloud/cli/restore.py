@@ -12,7 +12,7 @@ from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli import _configuration, _restore_new
 from penncloud.cli._backup_source import open_confirmations
-from penncloud.cli._backup_target import add_target_options, open_repository
+from penncloud.cli._backup_target import add_target_options, open_repository, plan_target
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, run_command
 from penncloud.cli._progress import Progress
@@ -250,7 +250,7 @@ async def _adopt_plan(
     if saved is not None and (await cloud.backup_plans.read())[0] is None:
         try:
             async with open_confirmations(arguments, cloud) as confirmations:
-                saved = await confirmations.confirm_restored(saved, arguments.target)
+                saved = await confirmations.confirm_restored(saved, plan_target(arguments.target))
         except (CallFailed, ConfigurationError) as error:
             progress.print(f"The plan of backups is not confirmed: {error}")
     if await cloud.backup_plans.adopt(saved):

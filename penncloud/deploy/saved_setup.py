@@ -32,7 +32,7 @@ _TLS_PORTS: Final = {
 class SavedSetup(msgspec.Struct, frozen=True):
     """The shared configuration, and the `penncloud up` options of the machine that made the backup.
 
-    `withheld` are the keys that were left out, because the recovery key was not confirmed.
+    `withheld` are the keys that were left out, because the plan of backups was not confirmed.
     """
 
     cloud: CloudConfiguration = msgspec.field(default_factory=CloudConfiguration)

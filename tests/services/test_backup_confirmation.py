@@ -115,34 +115,40 @@ class ConfirmationTests(BackupTestCase):
             )
         )
         self.assertEqual(self.secrets_in_table(), [False, False])
-        self.run_now(self.plans.set("admin", OTHER_PREFIX, key=KEY))
+        self.run_now(self.plans.set("admin", BUCKET, key=KEY))
         self.assertEqual(self.secrets_in_table(), [False, False])
-        self.assertEqual(self.permission().saved, StoredPlan(OTHER_PREFIX, KEY.secret, ACCESS))
+        self.assertEqual(self.permission().saved, StoredPlan(BUCKET, KEY.secret, ACCESS))
         self.assertEqual(self.run_now(self.plans.status()).key_id, KEY.id)
         self.assertTrue(self.run_now(self.plans.is_key(KEY)))
 
     def test_a_key_from_the_console_is_confirmed_only_when_it_is_shown(self):
-        self.assertFalse(self.in_console(self.local, key=KEY).is_key_confirmed)
-        self.assertFalse(self.by_command(self.local).is_key_confirmed)
+        self.assertFalse(self.in_console(self.local, key=KEY).may_save_secrets)
+        self.assertFalse(self.by_command(self.local).may_save_secrets)
         self.back_up()
         self.assertEqual(
             self.warnings(), [("warn", "until the plan is confirmed, the backups lack lb.tls_key")]
         )
-        self.assertTrue(self.by_command(self.local, key=KEY).is_key_confirmed)
+        self.assertTrue(self.by_command(self.local, key=KEY).may_save_secrets)
         self.assertTrue(self.run_now(self.plans.status()).running)
         self.assertEqual((self.back_up(), self.warnings()), (2, []))
 
     def test_a_key_that_the_command_makes_is_confirmed_and_stays(self):
         key = self.run_now(self.plans.set("admin", BUCKET, confirm=self.confirmations.confirm))
         allowed = self.by_command(self.local)
-        self.assertEqual((allowed.is_key_confirmed, allowed.key()), (True, key))
+        self.assertEqual((allowed.may_save_secrets, allowed.key()), (True, key))
 
     def test_backups_with_another_key_have_none_of_the_confirmed_secrets(self):
         self.by_command(BUCKET, key=KEY, credentials=ACCESS)
         allowed = self.in_console(OTHER_PREFIX, key=OTHER_KEY)
-        self.assertFalse(allowed.is_key_confirmed)
+        self.assertFalse(allowed.may_save_secrets)
         self.assertEqual(allowed.credentials(""), ACCESS)
         self.assertEqual(allowed.saved, StoredPlan(OTHER_PREFIX, OTHER_KEY.secret, ("tester", "")))
+
+    def test_backups_in_another_target_have_no_secret_but_their_key(self):
+        self.by_command(BUCKET, key=KEY, credentials=ACCESS)
+        allowed = self.in_console(OTHER_PREFIX)
+        self.assertFalse(allowed.may_save_secrets)
+        self.assertEqual(allowed.saved, StoredPlan(OTHER_PREFIX, KEY.secret, ("tester", "")))
 
     def test_credentials_that_the_table_lacks_go_only_to_known_servers(self):
         machine = self.in_console(BUCKET)
@@ -185,7 +191,7 @@ class ConfirmationTests(BackupTestCase):
     def test_the_plan_of_an_earlier_release_is_confirmed_and_hidden_after_the_upgrade(self):
         self.records.clear()
         self.is_upgraded = False
-        self.assertTrue(self.in_console(BUCKET, key=KEY, credentials=ACCESS).is_key_confirmed)
+        self.assertTrue(self.in_console(BUCKET, key=KEY, credentials=ACCESS).may_save_secrets)
         self.assertEqual(self.secrets_in_table(), [True, True])
         self.is_upgraded = True
         self.assertEqual(self.permission().saved, StoredPlan(BUCKET, KEY.secret, ACCESS))
@@ -193,7 +199,7 @@ class ConfirmationTests(BackupTestCase):
 
     def test_no_later_plan_is_taken_for_that_of_an_earlier_release(self):
         self.run_now(self.confirmations.forget())
-        self.assertFalse(self.in_console(BUCKET, key=KEY).is_key_confirmed)
+        self.assertFalse(self.in_console(BUCKET, key=KEY).may_save_secrets)
 
     def test_a_lost_record_is_repaired_by_showing_the_key(self):
         self.by_command(self.local, key=KEY)

@@ -38,7 +38,6 @@ class Permission:
 
     @property
     def is_key_confirmed(self) -> bool:
-        """Whether the backups may have the secrets of the configuration."""
         confirmed = self.confirmed
         return bool(
             confirmed and confirmed.has_key and confirmed.fingerprint == self.stored.fingerprint
@@ -47,6 +46,11 @@ class Permission:
     @property
     def is_target_confirmed(self) -> bool:
         return self.confirmed is not None and self.confirmed.plan.target == self.stored.plan.target
+
+    @property
+    def may_save_secrets(self) -> bool:
+        """The key alone is not enough, because it may have been read while it was in the table."""
+        return self.is_key_confirmed and self.is_target_confirmed
 
     @property
     def with_secrets(self) -> StoredPlan:
@@ -75,7 +79,8 @@ class Permission:
     @property
     def saved(self) -> StoredPlan:
         """The plan for the backups that have its key."""
-        return self.with_secrets if self.is_key_confirmed else self.stored
+        whole = self.with_secrets
+        return whole if self.may_save_secrets else replace(self.stored, secret=whole.secret)
 
     def key(self) -> RecoveryKey:
         """Raises NotConfirmed."""
@@ -109,10 +114,13 @@ class Permission:
         return sorted(removed)
 
     def waiting(self, withheld: Sequence[str]) -> tuple[str, ...]:
-        """Say what waits for a confirmation. `withheld` are the keys that need a confirmed recovery key."""
-        if not (self.confirmed and self.is_key_confirmed):
-            return (f"the backups lack {', '.join(withheld)}",) if withheld else ()
-        plan, confirmed = self.stored.plan, self.confirmed.plan
-        counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
-        keeps_fewer = any(getattr(plan, each) < getattr(confirmed, each) for each in counts)
-        return ("as many backups are kept as before",) if keeps_fewer else ()
+        """Say what waits for a confirmation. `withheld` are the configuration's keys that need one."""
+        texts = []
+        if withheld and not self.may_save_secrets:
+            texts.append(f"the backups lack {', '.join(withheld)}")
+        if self.confirmed and self.is_key_confirmed:
+            plan, confirmed = self.stored.plan, self.confirmed.plan
+            counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
+            if any(getattr(plan, each) < getattr(confirmed, each) for each in counts):
+                texts.append("as many backups are kept as before")
+        return tuple(texts)

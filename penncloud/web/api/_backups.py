@@ -53,7 +53,7 @@ async def get_backups(call: Call) -> BackupStatus:
 async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
     """Set the plan of automatic backups. With a new target, a backup begins at once.
 
-    With a new key, backups lack the configuration's secrets until `penncloud backup-plan set` confirms it.
+    Backups lack the configuration's secrets until `penncloud backup-plan set` confirms a new target or key.
     """
     has_credentials = (body.access_key_id, body.secret_access_key) != (None, None)
     credentials = body.access_key_id or "", body.secret_access_key or ""
