@@ -23,8 +23,8 @@ def outdated_libraries(search_path: Sequence[str]) -> list[str]:
     installed: dict[str, str] = {}
     for directory in search_path:
         # The names of these directories suffice. importlib.metadata would add 60 ms to each start.
-        for path in Path(directory).glob("*.dist-info"):
-            name, _, version = path.stem.rpartition("-")
+        for path in Path(directory).glob("*-[0-9]*.*-info"):  # dist-info and egg-info
+            name, version = path.stem.split("-")[:2]
             installed.setdefault(re.sub(r"[-_.]+", "-", name).lower(), version)
     return [
         name

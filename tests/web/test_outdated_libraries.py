@@ -20,8 +20,13 @@ def site_packages(case, *libraries):
 
 class ComparisonTests(SynchronousTestCase):
     def test_only_older_versions_count(self):
-        site = site_packages(self, "Zope.Interface-5.0", "attrs-100.0", "nh3-odd", "other-0.1")
+        site = site_packages(self, "Zope.Interface-5.0", "attrs-100.0", "nh3-0.odd", "other-0.1")
         self.assertEqual(outdated_libraries([site, "/missing"]), ["zope-interface"])
+
+    def test_a_library_that_an_old_pip_has_built_counts(self):
+        site = site_packages(self, "other-0.1")
+        Path(site, "http_ece-1.1.0-py3.11.egg-info").mkdir()
+        self.assertEqual(outdated_libraries([site]), ["http-ece"])
 
     def test_the_version_that_python_imports_counts(self):
         old, new = site_packages(self, "attrs-9.0"), site_packages(self, "attrs-100.0")
