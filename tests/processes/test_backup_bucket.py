@@ -31,6 +31,10 @@ SECRET = "hunter2"
 ACCESS = tuple(s3_server.VARIABLES.values())
 
 
+def status(cluster):
+    return json.loads(cluster.penncloud("backup-plan", "show", "--json").stdout)
+
+
 class BucketTests(BackupTestCase):
     skip = s3_server.MISSING or None
 
@@ -86,11 +90,17 @@ class DisasterTests(SynchronousTestCase):
         old.start()
         old.penncloud("settings", "--secret=smtp.smart_host_password", stdin=SECRET.encode())
         self.user(old).sign_up("alice's password")
+        # A target and a key from a frontend get the data but no password, also in a cloud's first plan.
+        first, admin = str(Path(self.mktemp()).absolute()), self.user(old, "admin")
+        admin.log_in("password")
+        admin.post_form("/admin/backups", {"target": first, "key": KEY.text})
+        wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
+        self.assertIn(b"the backups lack smtp.smart_host_password", admin.get("/admin/backups"))
+        saved = Repository(Path(first), KEY).latest().configuration
+        self.assertEqual(("example.test" in saved, SECRET in saved), (True, False))
+        old.penncloud("backup-plan", "remove")
         # With `prefix`, a command is not forked from a process that lacks the credentials.
         old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"], prefix=["env"])
-
-        def status(cluster):
-            return json.loads(cluster.penncloud("backup-plan", "show", "--json").stdout)
 
         wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
         self.assertEqual(status(old)["check"]["problem"], "")
@@ -100,14 +110,6 @@ class DisasterTests(SynchronousTestCase):
         stored = msgspec.json.decode(cell, type=StoredPlan)
         self.assertEqual((stored.has_key, stored.credentials), (False, (ACCESS[0], "")))
 
-        # A target and a key that come from a frontend get the data, but no password.
-        other, admin = Path(self.mktemp()).absolute(), self.user(old, "admin")
-        admin.log_in("password")
-        admin.post_form("/admin/backups", {"target": str(other), "key": KEY.text})
-        wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
-        self.assertIn(b"the backups lack smtp.smart_host_password", admin.get("/admin/backups"))
-        saved = Repository(other, KEY).latest().configuration
-        self.assertEqual(("example.test" in saved, SECRET in saved), (True, False))
         old.stop()
         shutil.rmtree(old.layout.root)
 
