@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from os.path import expanduser, realpath
 from pathlib import Path
 from typing import Final
 
 from attrs import evolve, frozen
-from twisted.internet.defer import CancelledError, Deferred, maybeDeferred, succeed
+from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
@@ -27,8 +28,9 @@ from penncloud.services.backup_plan.confirmations import Confirmations
 from penncloud.services.backup_plan.permission import NotConfirmed, Permission
 from penncloud.services.backup_plan.plan import is_bucket, parse_target
 from penncloud.services.backup_plan.plans import BackupPlans
+from penncloud.services.backup_plan.state import StoredPlan
 from penncloud.services.common import Common
-from penncloud.store.client.connect import connect_table
+from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.coordinator.state import Record
 
@@ -81,13 +83,12 @@ class BackupHost:
     ) -> AsyncIterator[Confirmations]:
         """`environment` has an administrator's certificate."""
         if self.cluster.store.url or not self.cluster.coordinators:
-            # With PostgreSQL, a cloud of `up` has one machine. Others can have more, which lack this file.
-            is_alone = self.layout is not None
-            yield Confirmations(plans, _FileRecords(self._directory), lambda: succeed(is_alone))
+            have_all = partial(self._have_all_machines, environment, plans)
+            yield Confirmations(plans, _FileRecords(self._directory), have_all)
             return
         coordinators = CoordinatorClient(environment, self.cluster)
 
-        async def can_hide() -> bool:
+        async def can_hide(_: StoredPlan) -> bool:
             agents = [node for node in (await coordinators.view()).nodes if node.role == "agent"]
             return all(each.data_version >= AGENT_DATA_VERSION for each in agents)
 
@@ -96,6 +97,25 @@ class BackupHost:
             yield Confirmations(plans, coordinators, can_hide)
         finally:
             await coordinators.stop()
+
+    async def _have_all_machines(
+        self, environment: Environment, plans: BackupPlans, confirmed: StoredPlan
+    ) -> bool:
+        """Return whether each machine with an agent has the secrets in its own file, as this one does."""
+        if self.layout is not None:
+            return True  # With PostgreSQL, a cloud of `up` has one machine.
+        if not (self.config and self.cluster.store.url):
+            return False
+        sections = read_file(self.config)
+        own = filter(None, (sections.get(role, {}).get("id") for role in ROLES))
+        holders = await plans.add_holders(confirmed, own)
+        directory = connect_directory(environment, self.cluster)
+        directory.start()
+        try:
+            needed = {node.id for node in (await directory.view()).nodes if node.agent}
+        finally:
+            await directory.stop()
+        return bool(needed) and needed.issubset(holders)
 
     @property
     def _directory(self) -> Path:

@@ -56,7 +56,7 @@ class ConfirmationTests(BackupTestCase):
         self.plans = self.cloud.backup_plans
         self.is_upgraded, self.records = True, MemoryRecords()
         self.confirmations = Confirmations(
-            self.plans, self.records, lambda: succeed(self.is_upgraded)
+            self.plans, self.records, lambda _: succeed(self.is_upgraded)
         )
         self.local = Plan(target=str(Path(self.mktemp()).absolute()))
         self.permission()

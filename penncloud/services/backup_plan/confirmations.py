@@ -30,11 +30,14 @@ _NO_RECORDS: Final = ("BAD_MESSAGE", "OLD_COORDINATOR")
 
 @frozen
 class Confirmations:
-    """`can_hide` returns whether every agent reads `records`. Methods raise their errors, and Unavailable."""
+    """`can_hide` returns whether every agent has the secrets of a confirmed plan without the table.
+
+    Methods raise the errors of `records`, and Unavailable.
+    """
 
     plans: BackupPlans
     records: Records
-    can_hide: Callable[[], Awaitable[bool]]
+    can_hide: Callable[[StoredPlan], Awaitable[bool]]
 
     async def permission(self) -> Permission | None:
         """Like `protect`, but the data is also backed up if there can be no record."""
@@ -93,7 +96,9 @@ class Confirmations:
 
     async def _for_table(self, stored: StoredPlan, confirmed: StoredPlan | None) -> StoredPlan:
         hidden = Permission(stored, confirmed).without_secrets
-        return hidden if hidden == stored or await self.can_hide() else stored
+        return (
+            hidden if confirmed and hidden != stored and await self.can_hide(confirmed) else stored
+        )
 
 
 def _decode(value: bytes) -> StoredPlan | None:

@@ -34,6 +34,7 @@ class BackupPlanFeature(Feature):
                 "restored": "time of the latest restore",
                 "bucket": "empty; the blobs are in S3",
                 "plan": "JSON: the plan of automatic backups; until it is confirmed, also its keys",
+                "holder/SERVER": "with PostgreSQL: a hash of the keys that its machine has in a file",
                 "state": "JSON: the latest backups, and their check",
             },
         ),

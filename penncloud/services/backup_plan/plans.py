@@ -7,8 +7,9 @@ has the recovery key and the credentials of the bucket until they are in `confir
 from __future__ import annotations
 
 import hmac
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from hashlib import sha256
 from typing import Final
 
 import msgspec
@@ -30,8 +31,10 @@ from penncloud.store.table import (
     IfVersion,
     PutCell,
     Unavailable,
+    scan_all,
 )
 
+_HOLDER: Final = b"holder/"
 BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
 _STATE: Final = b"state"
 _MAX_LISTED: Final = 400
@@ -162,6 +165,14 @@ class BackupPlans:
         await self._change(
             lambda cells: _Cells(new if cells.stored == old else cells.stored, cells.state)
         )
+
+    async def add_holders(self, confirmed: StoredPlan, servers: Iterable[str]) -> list[str]:
+        """Record that the machine of some servers has the secrets of a plan. Return all such servers."""
+        digest = sha256(msgspec.json.encode((confirmed.secret, confirmed.credentials))).digest()
+        for each in servers:
+            await self._table.put(BACKUP_ROW, _HOLDER + each.encode(), digest)
+        cells = scan_all(self._table, BACKUP_ROW, _HOLDER)
+        return [x.col.removeprefix(_HOLDER).decode() async for x in cells if x.value == digest]
 
     async def pause(self, actor: str, *, is_paused: bool) -> None:
         """Stop or continue the schedule. A backup in progress ends normally. Raises NoPlan."""

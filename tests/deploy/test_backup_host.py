@@ -1,0 +1,55 @@
+"""The keys of backups in a cloud with PostgreSQL whose machines are configured by hand."""
+
+from pathlib import Path
+
+import msgspec
+from twisted.internet import reactor
+from twisted.trial.unittest import TestCase
+
+from penncloud.deploy.backup_host import BackupHost
+from penncloud.platform.config import Cluster, Store
+from penncloud.platform.process import real_environment
+from penncloud.services.cloud import Cloud
+from penncloud.store.client.connect import connect_directory, connect_table
+from tests.processes import postgres
+from tests.services.test_backup_confirmation import ACCESS, BUCKET, KEY, OTHER_KEY, OTHER_PREFIX
+from tests.services.test_backup_plan import storage_on
+
+
+class SeveralMachinesTests(TestCase):
+    skip = postgres.MISSING or None
+
+    async def setUp(self):
+        cluster = Cluster(store=Store(url=postgres.shared_server().create_database()))
+        self.environment = real_environment(reactor, None)
+        table = connect_table(self.environment, cluster)
+        directory = connect_directory(self.environment, cluster, table)
+        directory.start()
+        self.addCleanup(directory.stop)
+        self.plans = Cloud(table, self.environment, cluster, directory=directory).backup_plans
+        self.hosts = []
+        for number in (1, 2):
+            node = msgspec.structs.replace(storage_on(number), role="lb", id=f"lb-{number}")
+            report = msgspec.json.encode({"node": node, "at": self.environment.now()})
+            await table.put(b"servers", f"server/{node.id}".encode(), report)
+            config = Path(self.mktemp())
+            config.write_text(f'[lb]\nid = "{node.id}"\n')
+            self.hosts.append(BackupHost(cluster, config=str(config)))
+            await self.permission(self.hosts[-1])
+
+    async def permission(self, host):
+        async with host.confirmations(self.environment, self.plans) as confirmations:
+            return await confirmations.permission()
+
+    async def test_the_keys_leave_the_database_when_every_machine_has_them(self):
+        for plan, key in ((BUCKET, KEY), (OTHER_PREFIX, OTHER_KEY)):
+            for host, is_in_table in zip(self.hosts, (True, False), strict=True):
+                async with host.confirmations(self.environment, self.plans) as kept:
+                    await self.plans.set(
+                        "root", plan, key=key, credentials=ACCESS, confirm=kept.confirm
+                    )
+                for each in self.hosts:
+                    permission = await self.permission(each)
+                    self.assertEqual((permission.key(), permission.credentials("")), (key, ACCESS))
+                stored, _ = await self.plans.read()
+                self.assertEqual((stored.has_key, all(stored.credentials)), (is_in_table,) * 2)
