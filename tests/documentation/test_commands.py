@@ -32,6 +32,7 @@ LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
 EXECUTED_BY = {
     r"scripts/check-advisories": "tests.packaging.test_advisories.AdvisoryTests",
     r"penncloud user (revoke( NAME)?|passwd NAME --revoke)": "tests.cli.test_user_revoke.RevokeTests",
+    r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",
     r"mount -t davfs \S+ \S+": "tests.web.dav.test_programs.ProgramTests.test_davfs2",
     r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
@@ -79,7 +80,7 @@ EXECUTED_BY = {
     r"penncloud (mail (forward|filters) ada.*|alias set info sales \S+|group set sales --outside .*)": (
         "tests.cli.test_mail_rules.RuleCommandTests"
     ),
-    r"penncloud (node (leave|(remove|take-over) machine-1)|settings --(set|unset|secret).*)": (
+    r"penncloud (node (leave|(remove|take-over) (machine-1|MACHINE))|settings --(set|unset|secret).*)": (
         "tests.processes.test_replacement.LoopbackTests"
     ),
     r"penncloud node (invite|password|invitations|revoke ID)": (
