@@ -325,6 +325,10 @@ class Table(Protocol):
         """
         ...
 
+    async def poll_watches(self) -> None:
+        """If watches are polled, call those of all rows that have changed so far. It raises nothing."""
+        ...
+
 
 # -- columns and pages -------------------------------------------------------------------------------
 

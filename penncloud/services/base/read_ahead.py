@@ -196,6 +196,9 @@ class ReadAhead:
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         return self._table.watch(row, callback)
 
+    async def poll_watches(self) -> None:
+        await self._table.poll_watches()
+
     async def _change(self, change: Awaitable[_T]) -> _T:
         try:
             return await change

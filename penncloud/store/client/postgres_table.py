@@ -101,6 +101,8 @@ class PostgresTable(ReadMethods, MutationMethods):
         self._trigger: object = None
         # A dict as an ordered set.
         self._watches: dict[_Watch, None] = {}
+        self._awaiting_poll: list[Deferred[None]] = []
+        self._is_polling = False
         self._watching = LoopingCall(self._check_watches)
         self._watching.clock = self._reactor
 
@@ -195,11 +197,32 @@ class PostgresTable(ReadMethods, MutationMethods):
             self._watching.start(WATCH_INTERVAL_S)
         return watch
 
+    async def poll_watches(self) -> None:
+        """Calls during a poll share the next one."""
+        polled: Deferred[None] = Deferred()
+        self._awaiting_poll.append(polled)
+        if not self._is_polling:
+            Deferred.fromCoroutine(self._poll_while_awaited())
+        await polled
+
     async def _check_watches(self) -> None:
-        """Call the callbacks of the rows that may have changed."""
-        if not self._watches:
+        if self._watches:
+            await self.poll_watches()
+        else:
             self._watching.stop()
-            return
+
+    async def _poll_while_awaited(self) -> None:
+        self._is_polling = True
+        while self._awaiting_poll:
+            waiting, self._awaiting_poll = self._awaiting_poll, []
+            with _log.failuresHandled("cannot check watched rows"):
+                await self._poll()
+            for each in waiting:
+                each.callback(None)
+        self._is_polling = False
+
+    async def _poll(self) -> None:
+        """Call the callbacks of the rows that may have changed."""
         shards = list({watch.shard for watch in self._watches})
 
         def read(connection: Connection) -> dict[int, tuple[int, bytes]]:

@@ -13,6 +13,9 @@ from penncloud.store.wire.messages import GetMany
 class ReadMethods(ABC):
     """Base class with `get_many` and `get_with_ranges` of `table.Table`."""
 
+    async def poll_watches(self) -> None:  # noqa: B027 - only PostgreSQL has to be asked
+        """Do nothing, as suits a store that reports its changes itself."""
+
     @abstractmethod
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
         """Execute a request. `Page.more` is true if the page ends before all of its cells."""

@@ -142,8 +142,17 @@ class Feeds:
             read = watched.reads[cursor] = _SharedRead()
             if len(watched.reads) > MAX_KEPT_READS:
                 del watched.reads[next(iter(watched.reads))]
-            Deferred.fromCoroutine(feed.read(cursor, watched.version or 0)).addBoth(read.finish)
+            Deferred.fromCoroutine(self._read(feed, cursor, watched.version or 0)).addBoth(
+                read.finish
+            )
         return await read.wait()
+
+    async def _read(self, feed: Feed, cursor: str, version: int) -> Batch:
+        batch = await feed.read(cursor, version)
+        if batch.events and not isinstance(feed, _Hints):
+            # The events can be newer than the last poll, and so than a logout that nobody has noticed yet.
+            await self._table.poll_watches()
+        return batch
 
 
 @define
