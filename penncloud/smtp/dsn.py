@@ -91,7 +91,7 @@ class StatusNotifier:
         """
         names = forwarders_in(return_address.local) or [_UNKNOWN_FORWARDER]
         via = [f"{each}@{self._local_delivery.domain}" for each in names]
-        if await self._forward_failures.take_bounce(via[-1], bounce):
+        if await self._forward_failures.take_bounce(via[-1], bounce) and sender != via[-1]:
             now, recipients = self._environment.now(), [_forwarder(via[0], "failed")]
             item = Item(f"{bounce.token} {sender}", "", "", sender, recipients, now, now)
             await self._notify_sender(item, recipients, "failed")

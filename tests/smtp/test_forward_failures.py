@@ -2,6 +2,8 @@
 
 import itertools
 
+from attrs import evolve
+
 from penncloud.services.base.addresses import parse_address
 from penncloud.smtp.client import Reply
 from penncloud.store.table import Unavailable
@@ -175,3 +177,35 @@ class LaterBounceTests(FailureCase):
         address = await self.return_address()
         for other in ("carol=", "=", "bob+carol="):
             self.assertRegex(await self.refusal(address.replace("bob=", other)), "^550 5.1.1")
+
+    async def bounce_own_mail(self, to):
+        await self.send(f"{to}@penncloud")
+        [(address, _, _)] = await self.sent()
+        await self.receive(address, sender="", message=bounce())
+
+    async def test_local_author_is_treated_like_a_stranger(self):
+        await self.forward("bob", SECRET)
+        await self.bounce_own_mail("bob")
+        self.assert_discreet(*self.texts("alice"))
+        [kept] = self.texts("bob")
+        self.assertTrue(kept.endswith(bounce()))
+
+    async def test_local_author_does_not_learn_the_outside_members_of_a_group(self):
+        await self.group(members=["carol"], outside=[SECRET])
+        await self.bounce_own_mail("team")
+        self.assert_discreet(*self.texts("alice"), "team@penncloud")
+
+    async def test_author_who_forwards_her_own_mail_gets_only_the_bounce(self):
+        await self.forward("alice", SECRET)
+        await self.bounce_own_mail("alice")
+        self.assertEqual((len(self.texts("alice")), await self.sent()), (1, []))
+
+    async def test_return_address_is_in_the_domain_of_a_local_author(self):
+        self.world.local_delivery.other_domains = ["us.org"]
+        await self.forward("bob", SECRET)
+        submission = evolve(self.world.submission("bob@penncloud"), sender="alice@us.org")
+        await self.world.outbox.send("token", submission)
+        [(address, _, _)] = await self.sent()
+        self.assertRegex(address, r"^SRS0=.*@us\.org$")
+        await self.receive(address, sender="", message=bounce())
+        self.assert_discreet(*self.texts("alice"))

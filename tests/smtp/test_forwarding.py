@@ -152,7 +152,7 @@ class UserTests(ForwardingCase):
         [(_, _, forwarded)] = await self.sent([])
         self.assertTrue(forwarded.isascii())
 
-    async def test_only_our_own_mail_is_signed_and_keeps_its_sender(self):
+    async def test_only_our_own_mail_is_signed(self):
         async def published_key(_):
             return SigningKey("penncloud", "ours", KEY.private_key)
 
@@ -163,7 +163,7 @@ class UserTests(ForwardingCase):
         self.assertNotIn(b"DKIM-Signature", foreign)
         await self.send("bob@penncloud")
         [(sender, _, own)] = await self.sent()
-        self.assertEqual(sender, "alice@penncloud")
+        self.assertRegex(sender, r"^SRS0=\w+=\w\w=penncloud=alice@penncloud$")
         self.assertIn(b"s=ours", own)
 
     async def test_to_users_and_groups(self):
@@ -429,9 +429,9 @@ class ListTests(ForwardingCase):
     async def test_from_a_user_to_a_group_with_a_mailbox(self):
         await self.group(members=["bob"], outside=["kim@far.org"], has_mailbox=True)
         await self.send("team@penncloud")
-        self.assertEqual(
-            [each[:2] for each in await self.sent()], [("alice@penncloud", ["kim@far.org"])]
-        )
+        [(sender, recipients, _)] = await self.sent()
+        self.assertRegex(sender, r"^SRS0=\w+=\w\w=penncloud=alice@penncloud$")
+        self.assertEqual(recipients, ["kim@far.org"])
         self.assertEqual(await self.counts("team", "bob"), [1, 0])
 
     async def test_only_outside_members(self):

@@ -299,9 +299,11 @@ class _Journey:
             return ""
         try:
             address = parse_address(sender)
+            rewritten = (await self._delivery.return_addresses.rewriting()).rewrite(address, path)
             if self._origin.is_own and self._delivery.is_local(address):
-                return sender
-            return str((await self._delivery.return_addresses.rewriting()).rewrite(address, path))
+                # DMARC counts SPF only for the author's domain, and we can have several.
+                return str(Address(rewritten.local, address.domain))
+            return str(rewritten)
         except BadAddress:  # No bounce could reach it.
             return ""
 
