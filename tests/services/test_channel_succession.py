@@ -1,6 +1,7 @@
 """A channel that loses its last manager gets another one, and a newcomer cannot take it over."""
 
 from penncloud.services.chat.model import NotAllowed
+from tests.harness.jobs import run_due_jobs
 from tests.services.test_chat import ChatCase
 
 
@@ -40,6 +41,22 @@ class SuccessionTests(ChatCase):
         self.lab()
         self.disable("anna")
         self.assertEqual(self.managers(), ("anna", "carl"))
+
+    def sweep(self, owner):
+        for kind in self.cloud.jobs.owner_kinds:
+            self.do(self.cloud.jobs.schedule(kind, owner))
+        self.clock.advance(3600)
+        self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+
+    def test_the_sweep_names_a_successor_for_a_manager_whom_version_0_4_has_disabled(self):
+        self.create(members=["carl"])
+        self.sweep("anna")
+        self.assertEqual(self.managers(), ("anna",))
+        self.do(self.cloud.accounts.set_enabled("anna", False))
+        self.do(self.channels.join(self.open("berta", "lab")))
+        for _ in range(2):
+            self.sweep("anna")
+            self.assertEqual(self.managers(), ("anna", "carl"))
 
     def test_two_managers_who_leave_at_the_same_time_get_one_successor(self):
         self.do(self.channels.update(self.lab(), managers=("anna", "berta")))

@@ -183,7 +183,7 @@ class Feature:
         """Follow the settings of a group. Called after each change, also when it is deleted."""
 
     async def account_disabled(self, user: str) -> None:
-        """Pass on the duties of a user who has been disabled. Access itself needs nothing of this."""
+        """Pass on the duties of a disabled user. The sweep repeats it. Access needs nothing of this."""
 
     async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
         """Delete the ways into an account that this feature holds. Return their numbers, by plural names.

@@ -45,7 +45,7 @@ from penncloud.store.table import (
 
 FINISH_REVOCATION: Final = JobKind(
     "revocation",
-    "Completes an interrupted revocation of the ways into an account.",
+    "Completes an interrupted revocation, and passes on the duties of a disabled user.",
     delay_s=2 * MARGIN_S,
     is_per_owner=True,
 )
@@ -143,8 +143,12 @@ class Revocations:
         return new
 
     async def finish(self, name: str) -> None:
-        """Run the job `FINISH_REVOCATION`."""
+        """Run the job `FINISH_REVOCATION`. With it, the sweep finds those whom version 0.4 has disabled."""
         await self._end_the_rest(name)
+        account = await self._accounts.get(name)
+        if account is not None and account.disabled:
+            for feature in self._features:
+                await feature.account_disabled(name)
 
     async def end_administration(self, name: str) -> None:
         """Run the job `END_ADMINISTRATION`."""
