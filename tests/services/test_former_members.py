@@ -164,6 +164,20 @@ class CalendarTests(LabCase):
         self.link("bob")
         self.check_each_loss_suspends(self.link_as_in_0_4())
 
+    def test_a_link_of_version_0_4_works_while_no_manager_loses_the_right(self):
+        secret = self.link_as_in_0_4()
+        for change in (
+            lambda: self.change(description="Changed"),
+            lambda: self.do(self.groups.add("lab", "gus")),
+            lambda: self.change(managers=["ada", "bob", "gus"]),
+            lambda: self.do(self.groups.set_members("lab", ["ada", "bob", "gus", "rita"])),
+            lambda: self.do(self.cloud.accounts.set_enabled("rita", False)),
+            lambda: self.remove("rita"),
+            lambda: self.delete("rita"),
+        ):
+            change()
+            self.assertTrue(self.works(secret))
+
     def test_a_link_also_depends_on_the_manager_who_lets_it_show_more(self):
         self.link("bob", "busy")
         self.check_each_loss_suspends(self.link())
@@ -224,6 +238,17 @@ class FolderTests(LabCase):
         self.assertRaises(NoSuchEntry, self.find, "ada", "lab", "Plans")
         self.share("bob", "lab", "Plans")
         self.assertEqual(self.names()[0], ["Plans"])
+
+    def test_a_member_who_shares_with_another_of_her_groups_loses_nothing(self):
+        self.share("ada", "lab")
+        self.share("ada", "lab", "Plans")
+        self.assertEqual(self.names(), [["Plans", "lab"]] * 2)
+        self.do(self.cloud.files.home("ada").create_folder(self.find("ada", "Plans").id, "new"))
+        for name, change in (("out", self.groups.remove), ("in", self.groups.add)):
+            self.do(change("club", "ada"))
+            plans = self.find("ada", "lab", "Plans")
+            self.do(self.cloud.files.home("ada").create_folder(plans.id, name))
+            self.find("gus", "Plans", name)
 
     def test_handing_over_gives_a_former_member_nothing_back(self):
         self.share("ada", "lab")
