@@ -13,7 +13,6 @@ from penncloud.platform.connection_table import client_key
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.authentication import ConnectionLogin
-from penncloud.services.identity.login_watches import LoginWatches
 from penncloud.services.mail.listings import Listings
 
 # Fewer than `Passwords` lets one client have waiting.
@@ -28,7 +27,7 @@ class ImapContext:
     ) -> None:
         self.environment = cloud.environment
         self.authenticator = cloud.authenticator
-        self.login_watches = LoginWatches(cloud.table)
+        self.login_watches = cloud.authenticator.login_watches
         self.quotas = cloud.quotas
         self.mail = cloud.mail
         self.reader = MessageReader(cloud.environment, cloud.mail.bodies)
@@ -41,7 +40,7 @@ class ImapContext:
         )
 
     async def log_in(self, name: str, password: str, address: str) -> ConnectionLogin | None:
-        """Like `Authenticator.log_in_connection`, but wait while many others log in.
+        """Like `Authenticator.log_in_program`, but wait while many others log in.
 
         After a restart, all mail programs do that at once, and a refusal makes them ask for the password.
         They wait here, before failed attempts are checked, so that waiting does not allow more guesses.
@@ -49,7 +48,7 @@ class ImapContext:
         return await self._logins.run(
             client_key(address),
             name,
-            lambda: self.authenticator.log_in_connection(name, password, address),
+            lambda: self.authenticator.log_in_program(name, password, address),
         )
 
     async def namespaces(self, user: str, *names: str) -> Namespaces:

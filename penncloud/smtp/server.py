@@ -36,6 +36,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.login_watches import WatchedLogin
 from penncloud.services.mail.outbox import MAX_RECIPIENTS
 from penncloud.smtp.commands import MailCommand, Refusal, parse_mail, parse_rcpt
 from penncloud.smtp.data import DataDecoder
@@ -174,6 +175,8 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         self.is_closing = False
         self._server = server
         self._submission = submission
+        self._watched_login: WatchedLogin | None = None
+        self._has_login_ended = False
         self._is_line_too_long = False
         self._errors = 0
         self._commands_in_slice = 0
@@ -208,6 +211,8 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         self.deadline.close()
         self._server.sessions.discard(self)
         self._server.connections.remove(self)
+        if self._submission is not None and self._watched_login is not None:
+            self._submission.authenticator.login_watches.remove(self._watched_login)
         if not self.is_busy:
             self._discard_message()
 
@@ -279,6 +284,8 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
             self._discard_message()
         elif self._server.is_stopping:
             self.close("4.3.2 Shutting down")
+        elif self._has_login_ended:
+            self._end_login()
         else:
             self.setTimeout(self._server.config.idle_timeout_s)
             if self.paused:
@@ -433,7 +440,18 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         if delivery is None:
             text = "Wrong username or password. With two-factor authentication, use an app password"
             raise Refusal(535, "5.7.8", text)
+        if not self.is_closing:
+            self._watched_login = WatchedLogin(
+                delivery.user, delivery.is_logged_in, self._end_login
+            )
+            self._submission.authenticator.login_watches.add(self._watched_login)
         return IMessageDelivery, Reception(delivery, self._server.max_message_bytes), None
+
+    def _end_login(self) -> None:
+        """Close the connection after the running command, whose reply may confirm a message."""
+        self._has_login_ended = True
+        if not self.is_busy:
+            self.close("4.7.0 Please log in again")
 
     def _ebAuthenticated(self, reason: Failure) -> Failure:
         return reason  # `_complete_command` replies with the cause

@@ -22,7 +22,7 @@ from penncloud.services.base.addresses import (
 from penncloud.services.identity.authentication import Authenticator, ConnectionLogin
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.compose import address_field
-from penncloud.services.mail.destinations import Author, Destination, MembersOnly
+from penncloud.services.mail.destinations import Author, Destination, MembersOnly, Resolved
 from penncloud.services.mail.headers import Headers, decode_text
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.outbox import (
@@ -70,7 +70,7 @@ class SubmissionService:
     async def log_in(self, login: str, password: str, client: str) -> UserDelivery | None:
         """Return None if the username or password is wrong. Raises TooManyAttempts, Unavailable."""
         name = self.local_delivery.user_name(login)
-        found = await self.authenticator.log_in_connection(name, password, client)
+        found = await self.authenticator.log_in_program(name, password, client)
         return None if found is None else UserDelivery(self, found.name, found, client)
 
 
@@ -83,9 +83,12 @@ class UserDelivery:
     _login: ConnectionLogin
     _client: str  # IP address
 
+    async def is_logged_in(self) -> bool:
+        return await self.service.authenticator.is_still_valid(self._login, self._client)
+
     async def authorize_sender(self, sender: Address | None) -> None:
         """Raise Refusal unless the user can send from this address. Reading receipts have no sender."""
-        if not await self.service.authenticator.is_still_valid(self._login, self._client):
+        if not await self.is_logged_in():
             raise Refusal(535, "5.7.8", "The password is no longer valid")
         if sender is not None and not await self.can_send_from(sender):
             raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.user}")
@@ -97,12 +100,14 @@ class UserDelivery:
         """Scripts leave out the local domain (RFC 6409, 4.2)."""
         return qualified(address, ascii_domain(self.service.local_delivery.domain))
 
-    async def resolve(self, recipient: Address, size_bytes: int = 0) -> Destination:
+    async def resolve(
+        self, recipient: Address, size_bytes: int = 0, known: Resolved | None = None
+    ) -> Destination:
         """Return where the mail for this address goes; nowhere for other domains. Raises Refusal."""
         delivery = self.service.local_delivery
         if not delivery.is_local(recipient):
             return Destination()
-        found = await delivery.resolve(self._qualified(recipient))
+        found = await delivery.resolve(self._qualified(recipient), known)
         if not found.is_active:
             raise Refusal(550, "5.1.1", "No such user here")
         if not found.admits(Author(self.user)):

@@ -189,7 +189,8 @@ class SubmissionTests(TestCase):
             self.assertEqual(client.mail("alice@penncloud")[0], 250)
             client.rset()
             blockingCallFromThread(cast(Any, reactor), change)
-            self.assertEqual(client.mail("alice@penncloud")[0], 535)
+            self.assertEqual(client.getreply()[0], 421)
+            self.assertRaises(smtplib.SMTPServerDisconnected, client.mail, "alice@penncloud")
 
         await self.run_client(use)
 

@@ -96,6 +96,14 @@ class TransferTests(SynchronousTestCase):
         change = self.cloud.accounts.set_password("bob", "another password")
         self.check_downloads_end(change, self.app, "/remote.php/dav/files/bob/data/big")
 
+    def test_each_revocation_ends_earlier_transfers_with_the_real_password(self):
+        revoke, folder = self.cloud.revocations.revoke, "/remote.php/dav/files/bob/data"
+        self.check_downloads_end(revoke("admin", "bob"), self.app, f"{folder}/big")
+        self.assertEqual(self.upload(f"PUT {folder}/early", self.app, SMALL), 201)
+        for request in (f"PUT {folder}/late", "POST /api/v1/calendar-imports"):
+            self.assertEqual(self.upload(request, self.app, EVENT, revoke("admin", "bob")), 401)
+        self.assertEqual(self.names(), ["big", "early"])
+
     def test_export_ends_when_the_administrator_is_demoted(self):
         self.do(self.cloud.accounts.set_administrator("bob", True))
         token, _ = self.do(self.cloud.api_tokens.create("bob", "t", ["admin"], None, actor="bob"))

@@ -7,7 +7,7 @@ have 80 random bits, so a SHA-256 is enough to protect them, and checking one ta
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from attrs import frozen
@@ -19,10 +19,10 @@ from penncloud.services.base.random_codes import hash_random_code, is_random_cod
 from penncloud.services.identity.accounts import (
     ACCOUNT,
     APP_PASSWORD_PREFIX,
+    REVOKED,
     REVOKING,
     Account,
     decode_account,
-    find_account,
     is_valid_name,
     user_row,
 )
@@ -39,6 +39,12 @@ _NEW_ADDRESS_INTERVAL_S: Final = 60.0
 
 class TooManyPasswords(PennCloudError):
     """The account has `MAX_PER_ACCOUNT` app passwords."""
+
+
+class Verified(NamedTuple):
+    account: Account | None
+    is_app_password: bool  # False for a disabled account
+    revoked: bytes  # changes with each revocation
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -105,20 +111,21 @@ class AppPasswords:
             user_row(name), _column(password)
         )
 
-    async def verify(self, name: str, password: str, address: str) -> tuple[Account | None, bool]:
-        """Return the account, and whether it is enabled and has this app password. This takes one read.
+    async def verify(self, name: str, password: str, address: str) -> Verified:
+        """Look for an app password of an account. This takes one read.
 
         Spaces, hyphens and case do not matter.
         """
-        if not is_valid_name(name) or not is_random_code(password):
-            return await find_account(self._table, name), False
-        column = _column(password)
-        stored, cell, revoking = await self._table.get_many(
-            user_row(name), (ACCOUNT, column, REVOKING)
+        if not is_valid_name(name):
+            return Verified(None, False, b"")
+        columns = [_column(password), REVOKING] if is_random_code(password) else []
+        stored, mark, *others = await self._table.get_many(
+            user_row(name), [ACCOUNT, REVOKED, *columns]
         )
-        account = decode_account(name, stored)
+        cell, revoking = others or (None, None)
+        account, revoked = decode_account(name, stored), mark.value if mark else b""
         if account is None or account.disabled or cell is None or revoking:
-            return account, False
+            return Verified(account, False, revoked)
         record, now = msgspec.json.decode(cell.value, type=_Record), self._environment.now()
         is_known = address == record.address
         if now - record.used >= (_USE_INTERVAL_S if is_known else _NEW_ADDRESS_INTERVAL_S):
@@ -127,9 +134,9 @@ class AppPasswords:
             # StorageFull: a program must still be able to read and to make room.
             with contextlib.suppress(Conflict, StorageFull):
                 await self._table.put_if_version(
-                    user_row(name), column, cell.version, msgspec.json.encode(changed)
+                    user_row(name), cell.col, cell.version, msgspec.json.encode(changed)
                 )
-        return account, True
+        return Verified(account, True, revoked)
 
 
 def _column(password: str) -> bytes:

@@ -36,13 +36,13 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.connection_table import client_key
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
-from penncloud.services.base.concurrency import both
 from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
-from penncloud.services.identity.accounts import REVOKED, Account, Accounts, is_valid_name, user_row
+from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.app_passwords import AppPasswords
 from penncloud.services.identity.login_log import LoginLog
+from penncloud.services.identity.login_watches import LoginWatches
 from penncloud.services.identity.two_factor import TwoFactor
 from penncloud.store.table import Table, Unavailable
 
@@ -71,7 +71,7 @@ _T = TypeVar("_T")
 
 @frozen
 class ConnectionLogin:
-    """What the login of an open connection rests on. `account` and `revoked` are as they were then."""
+    """What the login of a program rests on. `account` and `revoked` are as they were then."""
 
     account: Account = field(repr=False)
     app_password: str = field(repr=False)  # "" for the password of the account
@@ -91,7 +91,7 @@ class Authenticator:
     log = Logger()
 
     def __init__(self, table: Table, environment: Environment, accounts: Accounts) -> None:
-        self._table = table
+        self.login_watches = LoginWatches(table)
         self._clock = environment.reactor
         self._now = environment.now
         self._entropy = environment.entropy
@@ -199,31 +199,30 @@ class Authenticator:
         finally:
             lock.release()
 
-    async def log_in_program(self, name: str, password: str, address: str) -> Account | None:
+    async def log_in_program(
+        self, name: str, password: str, address: str
+    ) -> ConnectionLogin | None:
         """Log in a program that sends the password with each request or connection, such as a mail program.
 
         It can use an app password, or the account password if two-factor authentication is off. Raises
         TooManyAttempts, QueueFull.
         """
-        account, _ = await self._log_in_program(name, password, address)
-        return account
-
-    async def log_in_connection(
-        self, name: str, password: str, address: str
-    ) -> ConnectionLogin | None:
-        """Like `log_in_program`, for a connection that stays open and asks `is_still_valid`."""
-        revoked, (account, is_app_password) = await both(
-            self._revoked(name), self._log_in_program(name, password, address)
-        )
+        account, is_app_password, revoked = await self.app_passwords.verify(name, password, address)
         if account is None:
+            account = await self.log_in(name, password, address)
+            return None if account is None else ConnectionLogin(account, "", revoked)
+        if account.has_lapsed(self._now()):
             return None
+        if not is_app_password and not await self._is_password_of(account, password, address):
+            return None
+        secret = "app password" if is_app_password else "password"
+        await self.logins.program_logged_in(name, address, secret)
         return ConnectionLogin(account, password if is_app_password else "", revoked)
 
     async def is_still_valid(self, login: ConnectionLogin, address: str) -> bool:
         """Return whether a connection may go on. This hashes no password, and counts no failed attempt."""
-        name = login.name
-        revoked, (account, has_app_password) = await both(
-            self._revoked(name), self.app_passwords.verify(name, login.app_password, address)
+        account, has_app_password, revoked = await self.app_passwords.verify(
+            login.name, login.app_password, address
         )
         if account is None or account.disabled or account.has_lapsed(self._now()):
             return False
@@ -232,25 +231,6 @@ class Authenticator:
         if login.app_password:
             return has_app_password
         return not account.two_factor and account.password_hash == login.account.password_hash
-
-    async def _revoked(self, name: str) -> bytes:
-        cell = await self._table.get(user_row(name), REVOKED) if is_valid_name(name) else None
-        return b"" if cell is None else cell.value
-
-    async def _log_in_program(
-        self, name: str, password: str, address: str
-    ) -> tuple[Account | None, bool]:
-        """Return the account or None, and whether an app password has opened it."""
-        account, is_app_password = await self.app_passwords.verify(name, password, address)
-        if account is None:
-            return await self.log_in(name, password, address), False
-        if account.has_lapsed(self._now()):
-            return None, False
-        if not is_app_password and not await self._is_password_of(account, password, address):
-            return None, False
-        secret = "app password" if is_app_password else "password"
-        await self.logins.program_logged_in(name, address, secret)
-        return account, is_app_password
 
     async def _is_password_of(self, account: Account, password: str, address: str) -> bool:
         """Return whether a program may log in with this as the account's password."""

@@ -85,6 +85,15 @@ class Destination:
         return all(map(author.is_member, self.closed_groups))
 
 
+# The destinations with groups that were read for one message, by name and domain.
+Resolved = dict[tuple[str, str], Destination]
+
+
+def named_owners(destinations: Iterable[Destination]) -> frozenset[str]:
+    """Return the owners that some addresses reach without a group."""
+    return frozenset(owners_of(each for each in destinations if not each.groups))
+
+
 def owners_of(destinations: Iterable[Destination]) -> list[str]:
     """Return the owners of the mailboxes behind some addresses, each once."""
     return list(dict.fromkeys(owner for each in destinations for owner in each.owners))

@@ -21,7 +21,7 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
-from penncloud.services.mail.destinations import Author, Destination, LocalRecipient
+from penncloud.services.mail.destinations import Author, Destination, LocalRecipient, Resolved
 from penncloud.services.mail.filters import Actions
 from penncloud.services.mail.folders import INBOX, JUNK, TRASH
 from penncloud.services.mail.junk.judging import Judge
@@ -109,22 +109,30 @@ class LocalDelivery:
         """Return the owners that receive the mail for a local address. Raises Unavailable."""
         return (await self.resolve(address)).recipients
 
-    async def resolve(self, address: Address) -> Destination:
+    async def resolve(self, address: Address, known: Resolved | None = None) -> Destination:
         """Return where the mail for a local address goes. Raises Unavailable.
 
         An address can be that of a user, a group or an alias, also with a tag as in user+tag. Or it is the
-        return address of a forwarded message.
+        return address of a forwarded message. Calls that share `known` read a group once for all its tags.
         """
         if is_rewritten(address.local):
             original = (await self.return_addresses.rewriting()).original(address.local)
             return Destination(outside=[str(original)] if original else [])
-        name = address.local.lower()
-        found = await self._resolve(name, address.domain)
+        name, resolved = address.local.lower(), {} if known is None else known
+
+        async def find(local: str) -> Destination:
+            key = local, address.domain.lower()
+            destination = resolved.get(key) or await self._resolve(local, address.domain)
+            if destination.groups:
+                resolved[key] = destination
+            return destination
+
+        found = await find(name)
         if found.is_empty and "+" in name:
-            found = await self._resolve(name.partition("+")[0], address.domain)
+            found = await find(name.partition("+")[0])
         if name in ROLE_ADDRESSES and not found.is_active:
             found = Destination(list(map(_recipient, await self._accounts.administrators())))
-        return await self._resolve(CATCH_ALL, address.domain) if found.is_empty else found
+        return await find(CATCH_ALL) if found.is_empty else found
 
     async def without_tag(self, address: Address) -> Address:
         """Return the same address for all that differ only in a tag. Raises Unavailable."""

@@ -256,15 +256,19 @@ class Application(Klein):
         login, password = request.basic_credentials
         name = self._context.cloud.mail.delivery.user_name(login)
         try:
-            account = await self._context.cloud.authenticator.log_in_program(
+            found = await self._context.cloud.authenticator.log_in_program(
                 name, password, request.client_address
             )
         except TooManyAttempts as error:
             retry = {"retry-after": str(math.ceil(error.wait_s))}
             raise WebError(429, "Too many failed attempts.", retry) from error
-        if account is None:
+        if found is None:
             raise WebError(401, "Incorrect username or password.", challenge)
-        return account
+        # The account's password outlasts a revocation, but the transfers that it has begun do not.
+        if request.revoked_at_login not in (None, found.revoked):
+            raise WebError(401, "Please log in again.", challenge)
+        request.revoked_at_login = found.revoked
+        return found.account
 
     async def _find_session(self, request: WebRequest) -> None:
         cookie = request.cookie(SESSION_COOKIE)

@@ -80,6 +80,8 @@ class WebRequest(Request):
         self.environment: Environment = cast(Any, channel.site).environment
         self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
         self.rights = HeldRights(self._clock)
+        # `ConnectionLogin.revoked` when the request's password was first checked.
+        self.revoked_at_login: bytes | None = None
         # The body of an ordinary route.
         self.data = b""
         self.visitor_token = ""

@@ -116,7 +116,7 @@ class LoginPages:
         """Give an app password to a client that has logged in with the password of the account."""
         _, password = request.basic_credentials or ("", "")
         name, address = request.login.name, request.client_address
-        _, is_app_password = await self._app_passwords.verify(name, password, address)
+        _, is_app_password, _ = await self._app_passwords.verify(name, password, address)
         if is_app_password:
             raise WebError(403, "This client already has an app password.")
         app = app_name(request.getHeader("user-agent") or "")
