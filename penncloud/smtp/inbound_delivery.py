@@ -22,7 +22,7 @@ from penncloud.services.base.addresses import Address
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.mail.additions import Evidence, NewEntry
 from penncloud.services.mail.bodies import BodyWriter
-from penncloud.services.mail.destinations import Destination, owners_of
+from penncloud.services.mail.destinations import Destination, Resolved, named_owners, owners_of
 from penncloud.services.mail.folders import INBOX, JUNK
 from penncloud.services.mail.forwarding import Origin
 from penncloud.services.mail.junk.judging import FORGED_SENDER
@@ -98,7 +98,9 @@ class InboundDelivery:
     async def stop(self) -> None:
         await self.confirmed.stop()
 
-    async def resolve(self, recipient: Address, size_bytes: int = 0) -> Destination:
+    async def resolve(
+        self, recipient: Address, size_bytes: int = 0, known: Resolved | None = None
+    ) -> Destination:
         """Return where the mail for this address goes. Raises Refusal, Unavailable.
 
         `size_bytes` is the size of the message, if the client has told it.
@@ -109,7 +111,9 @@ class InboundDelivery:
         # Obsolete ways to name a system behind this one.
         if not is_return and re.search(r"[%!@]", recipient.local):
             raise Refusal(550, "5.7.1", "Relaying denied: use the recipient's own domain")
-        found = await self.local_delivery.resolve(qualified(recipient, self.local_delivery.domain))
+        found = await self.local_delivery.resolve(
+            qualified(recipient, self.local_delivery.domain), known
+        )
         if not found.is_active:
             if is_return:
                 raise Refusal(550, "5.1.1", "This return address is not valid, or has expired")
@@ -273,6 +277,8 @@ class IncomingMessage:
             may_forward=may_forward,
         )
         self._owners = owners = owners_of(accepted.values())
+        if new_entry.summary.has_calendar:
+            new_entry = evolve(new_entry, named=named_owners(accepted.values()))
         outside = {each: to.outside for each, to in accepted.items() if to.outside}
         returns = {each: to[0] for each, to in outside.items() if is_rewritten(each.local)}
         lists = {str(each): to for each, to in outside.items() if each not in returns}

@@ -13,7 +13,7 @@ from zope.interface import implementer
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address
-from penncloud.services.mail.destinations import Destination
+from penncloud.services.mail.destinations import Destination, Resolved
 from penncloud.smtp.commands import MailCommand, Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage
 from penncloud.smtp.submission import UserDelivery, UserMessage
@@ -34,6 +34,7 @@ class Reception:
     error: PennCloudError | None = None  # Once it is set, the rest of the message is discarded.
     _mail: MailCommand = field(init=False)
     _recipients: list[tuple[Address, Destination]] = field(factory=list)
+    _resolved: Resolved = field(factory=dict)
     _message: IncomingMessage | UserMessage | None = None
     # The client may not have received our 250.
     _unconfirmed: IncomingMessage | UserMessage | None = None
@@ -43,10 +44,12 @@ class Reception:
             await self._delivery.authorize_sender(origin.sender)
         self._check_size(origin.size_bytes)
         self._mail, self._recipients, self.error = origin, [], None
+        self._resolved = {}
         return origin
 
     async def validateTo(self, user: Address) -> Callable[[], Reception]:
-        self._recipients.append((user, await self._delivery.resolve(user, self._mail.size_bytes)))
+        destination = await self._delivery.resolve(user, self._mail.size_bytes, self._resolved)
+        self._recipients.append((user, destination))
         return lambda: self
 
     def receivedHeader(self, helo: Any, origin: Any, recipients: Any) -> None:

@@ -1,6 +1,8 @@
 """An invitation reaches the members of a group, and does not tell a stranger who they are."""
 
 from penncloud.services.calendars.components import Property
+from penncloud.services.calendars.fields import MAX_ATTENDEES
+from penncloud.services.calendars.scheduling.scheduler import TooManyAttendees
 from tests.services.invitations import WEEKLY, YEAR, InvitationCase, vevent
 
 OPEN = "NEEDS-ACTION"
@@ -87,3 +89,79 @@ class StrangerTest(InvitationCase):
     async def test_a_guest_of_a_member_does_not_learn_who_came_through_the_group(self):
         await self.put("bob", vevent(*self.people("bob", "lab", "ada")))
         self.assertNotIn(b"lab@", (await self.copy("ada")).data.replace(b"\r\n ", b""))
+
+    async def test_a_group_of_one_does_not_name_its_member_who_deletes_the_invitation(self):
+        await self.cloud.groups.remove("lab", "cy")
+        await self.invite("lab")
+        self.assertEqual(await self.busy("bob"), [])
+        await self.delete("bob")
+        self.assertEqual((await self.news("ada"), await self.answers("ada")), ([], {"lab": OPEN}))
+
+    async def test_the_uid_of_a_members_event_causes_no_report(self):
+        await self.put("bob", vevent())
+        await self.invite("lab")
+        self.assertEqual(await self.news("ada"), [])
+
+    async def test_only_a_new_group_is_refused_for_its_size(self):
+        await self.cloud.groups.update("lab", outside=["eve@far.example"])
+        await self.invite("lab")
+        names = [f"user{number}" for number in range(MAX_ATTENDEES - 1)]
+        for name in names:
+            await self.cloud.accounts.create_without_password(name)
+        await self.cloud.groups.add("lab", *names)
+        await self.invite("lab", hour=11)
+        with self.assertRaises(TooManyAttendees):
+            await self.invite("lab", uid="other")
+        await self.cloud.groups.remove("lab", "cy")
+        await self.invite("lab", uid="other")
+
+
+class SuspectTest(InvitationCase):
+    """ada treats bob and cy alike. Their busy times do not tell her that only bob is in `lab`."""
+
+    async def setUp(self):
+        await super().setUp()
+        await self.cloud.accounts.create_without_password("dan")
+        await self.cloud.groups.create("lab", members=["bob", "dan"])
+        self.lab, self.named = self.people("ada", "lab"), self.people("ada", "bob", "cy")
+
+    def suspects(self, parameters=""):
+        return [f"ATTENDEE{parameters}:mailto:{self.address(each)}" for each in ("bob", "cy")]
+
+    def occurrence(self, day, lines):
+        return vevent(*lines, f"RECURRENCE-ID:202703{day}T090000Z", day=day)
+
+    async def check_alike(self, count):
+        busy = self.scheduling.availability.busy
+        member, other = [await busy("ada", self.address(each), *YEAR) for each in ("bob", "cy")]
+        self.assertEqual((member, len(other)), (other, count))
+
+    async def test_lines_for_which_nothing_is_sent(self):
+        unsent = self.suspects(";SCHEDULE-AGENT=NONE")
+        answered = self.suspects(";SCHEDULE-AGENT=CLIENT;PARTSTAT=ACCEPTED")
+        for uid, lines in enumerate((unsent, answered, self.suspects() + unsent)):
+            await self.put("ada", vevent(*self.lab, *lines, uid=uid))
+            await self.check_alike(0)
+
+    async def test_occurrence_that_is_only_for_the_group(self):
+        series = vevent(*self.lab, *self.suspects(), WEEKLY)
+        await self.put("ada", series, self.occurrence(15, self.lab))
+        await self.check_alike(3)
+
+    async def test_occurrence_that_is_not_for_the_group(self):
+        changed = self.occurrence(15, self.lab), self.occurrence(22, self.named)
+        await self.put("ada", vevent(*self.lab, WEEKLY), *changed)
+        await self.check_alike(1)
+        self.assertEqual(len(await self.times("bob")), 4)
+
+    async def test_group_replaces_those_who_have_accepted(self):
+        await self.put("ada", vevent(*self.named))
+        for name in ("bob", "cy"):
+            await self.answer(name, "ACCEPTED")
+        await self.put("ada", vevent(*self.lab))
+        await self.check_alike(0)
+
+    async def test_names_follow_an_invitation_that_takes_no_time(self):
+        await self.put("ada", vevent(*self.lab, "TRANSP:TRANSPARENT"))
+        await self.put("ada", vevent(*self.lab, *self.suspects()))
+        await self.check_alike(1)

@@ -283,7 +283,7 @@ class CommandTests(ServerCase):
     async def test_replies_keep_the_order_of_pipelined_commands(self) -> None:
         waiting: list[Deferred[None]] = []
 
-        async def slow(address: Any, size_bytes: int) -> Destination:
+        async def slow(address: Any, size_bytes: int, known: object) -> Destination:
             turn: Deferred[None] = Deferred()
             waiting.append(turn)
             await turn
@@ -308,7 +308,7 @@ class CommandTests(ServerCase):
     async def test_input_is_not_read_while_the_store_is_slow(self) -> None:
         turn: Deferred[None] = Deferred()
 
-        async def slow(address: Any, size_bytes: int) -> Destination:
+        async def slow(address: Any, size_bytes: int, known: object) -> Destination:
             await turn
             return Destination()
 

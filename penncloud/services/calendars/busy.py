@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from datetime import UTC, tzinfo
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from penncloud.services.calendars.components import Component
 from penncloud.services.calendars.fields import answers_of
-from penncloud.services.calendars.view import UNNAMED, CalendarView
+from penncloud.services.calendars.view import CalendarView
+
+# A parameter of the owner's ATTENDEE line: the invitation has come only through a group or a list.
+UNNAMED: Final = "X-PENNCLOUD-UNNAMED"
 
 
 class Busy(NamedTuple):
@@ -26,6 +29,14 @@ def busy_kind(event: Component, addresses: Collection[str] = ()) -> str:
     return "BUSY-TENTATIVE" if is_open else "BUSY"
 
 
+def is_unnamed_and_open(event: Component) -> bool:
+    """Return whether an invitation has come through a group, and has not been answered."""
+    return any(
+        line.parameter(UNNAMED) and line.parameter("PARTSTAT").upper() == "NEEDS-ACTION"
+        for line in event.all("ATTENDEE")
+    )
+
+
 async def busy_times(
     views: Iterable[CalendarView],
     start_s: float,
@@ -40,7 +51,7 @@ async def busy_times(
     for view in views:
         for each in await view.occurrences(start_s, end_s, zone):
             event = each.occurrence.component
-            if UNNAMED in each.item.notes and "NEEDS-ACTION" in answers_of(event, addresses):
+            if is_unnamed_and_open(event):
                 continue  # It would tell the organizer who is in the group.
             kind = busy_kind(event, addresses)
             if kind and each.end_s > each.start_s and each.item.uid != without_uid:

@@ -75,7 +75,6 @@ MAX_OCCURRENCES: Final = 20_000
 # Keys of `Item.notes`.
 AUTHOR: Final = "author"  # who has made an object private
 UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
-UNNAMED: Final = "unnamed"  # the invitation has come through a group, and does not name the user
 _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )

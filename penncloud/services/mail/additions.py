@@ -71,6 +71,7 @@ class NewEntry:
     date: float | None = None  # Unix seconds; None: now
     moved: tuple[str, str] | None = None  # see `Entry`
     author: str = ""  # the address of the user who has sent it, or that in From if it is proven
+    named: frozenset[str] | None = None  # for an invitation, see `named_owners`; None: all owners
     evidence: Evidence | None = None
     junk_reason: str = ""  # see `Entry`
 

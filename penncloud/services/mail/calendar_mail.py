@@ -48,7 +48,7 @@ _REFUSALS: Final = (
 )
 
 # Is called with the owner of the mailbox, the calendar part, the address in From, and the proven author.
-Receiver = Callable[[str, str, str, str], Awaitable[None]]
+Receiver = Callable[[str, str, str, str, bool], Awaitable[None]]
 
 
 @frozen
@@ -130,7 +130,9 @@ class CalendarMail:
             text = await self._environment.run_in_thread(lambda: calendar_text(contents.read(raw)))
             if text:
                 senders = parse_address_list(entry.summary.sender, 1)
-                await receive(owner, text, senders[0].address if senders else "", entry.author)
+                sender = senders[0].address if senders else ""
+                is_named = entry.named is None or owner in entry.named
+                await receive(owner, text, sender, entry.author, is_named)
         except NoSuchMessage:
             pass  # The user has deleted it already.
         except Unavailable:

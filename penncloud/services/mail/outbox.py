@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 
 import msgspec
 from attrs import define, evolve, field, frozen
@@ -29,7 +30,14 @@ from penncloud.services.base.addresses import Address, NamedAddress, parse_addre
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.destinations import Author, Destination, MembersOnly, owners_of
+from penncloud.services.mail.destinations import (
+    Author,
+    Destination,
+    MembersOnly,
+    Resolved,
+    named_owners,
+    owners_of,
+)
 from penncloud.services.mail.folders import SENT
 from penncloud.services.mail.forwarding import Forwarding, Origin
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
@@ -314,7 +322,10 @@ class Outbox:
         names = [each.removeprefix(prefix) for each in references if each.startswith(prefix)]
         vacations: Mapping[str, Vacation] = {}
         left: Sequence[str] = ()
-        resolve = self._local_delivery.resolve
+        resolve = partial(self._local_delivery.resolve, known={})
+        if summary.has_calendar:
+            local = [await resolve(x) for x in addresses if self._local_delivery.is_local(x)]
+            inbox = evolve(inbox, named=named_owners(local))
         lists = {each: (await resolve(parse_address(each))).outside for each in item.lists}
         origin = Origin(
             Author(item.user),
@@ -431,11 +442,12 @@ class Outbox:
         closed: list[str] = []
         full: list[str] = []
         external: list[Address] = []
+        known: Resolved = {}
         for address in addresses:
             if not self._local_delivery.is_local(address):
                 external.append(address)
                 continue
-            local[address] = found = await self._local_delivery.resolve(address)
+            local[address] = found = await self._local_delivery.resolve(address, known)
             if not found.is_active:
                 unknown.append(str(address))
             elif not found.admits(Author(user)):

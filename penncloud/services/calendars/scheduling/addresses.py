@@ -111,12 +111,15 @@ class Addresses:
         routes = dict(zip(wanted, found, strict=True))
         return {address: routes[key] for address, key in same.items()}
 
-    async def own(self, user: str, *contents: CalendarObject | None) -> list[str]:
-        """Return the user's main address, and after it the aliases under which the user is invited."""
+    async def own(self, user: str, *contents: CalendarObject | None, host: str = "") -> list[str]:
+        """Return the user's main address, and after it the aliases under which the user is invited.
+
+        A group of one counts as an alias, unless its member is hidden from the user `host`.
+        """
         main = self.main(user)
         listed = {a for x in contents if x for event in x.components for a in attendees(event)}
         local = [] if main in listed else sorted(filter(self.post.is_local, listed))
-        routes = await self.routes(local[:MAX_LISTED], user)
+        routes = await self.routes(local[:MAX_LISTED], user, host)
         return [main, *(address for address, route in routes.items() if route.user == user)]
 
     async def is_invited_as_member(

@@ -170,7 +170,7 @@ class Dispatch:
     async def _deliver(self, pending: Pending, letter: Letter, token: str) -> dict[str, str]:
         """Return the reasons by the addresses that were not reached."""
         message, problems = CalendarObject(letter.data), dict[str, str]()
-        pace = Pace(self._common.environment)
+        pace, taken = Pace(self._common.environment), set[str]()
 
         async def to_user(address: str, user: str) -> None:
             await pace.step()
@@ -182,13 +182,16 @@ class Dispatch:
                 problems[address] = "the calendar has no space for it"
             else:
                 if effect.is_foreign:
-                    problems[address] = "the calendar has another event with the same UID"
+                    taken.add(address)
                 elif effect.stored and letter.news != "refreshed" and user != pending.actor:
                     await self._notify(
                         user, effect.stored, letter, message, token=token, actor=pending.actor
                     )
 
         await gather_limited(AT_ONCE, (to_user(*each) for each in letter.users))
+        for address, route in (await self._addresses.routes(sorted(taken), pending.actor)).items():
+            if not route.is_hidden:  # The organizer may know who has that event.
+                problems[address] = "the calendar has another event with the same UID"
         if letter.mailed:
             problems |= await self._mail(pending.actor, token, letter, message)
         return problems

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
+from penncloud.services.calendars.busy import UNNAMED, is_unnamed_and_open
 from penncloud.services.calendars.components import Component, Property, clean_lines, new_calendar
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling.participants import (
@@ -61,9 +62,17 @@ def replying_attendee(message: CalendarObject, sender: str) -> str:
 
 
 def apply_request(
-    stored: CalendarObject | None, message: CalendarObject, own: list[str], *, is_complete: bool
+    stored: CalendarObject | None,
+    message: CalendarObject,
+    own: list[str],
+    *,
+    is_complete: bool,
+    is_named: bool = True,
 ) -> CalendarObject | None:
-    """`own` are the recipient's addresses. `is_complete`: what the message leaves out no longer exists."""
+    """`own` are the recipient's addresses. `is_complete`: what the message leaves out no longer exists.
+
+    `is_named` is false if it was sent only to a group of the recipient, whatever it says itself.
+    """
     draft = draft_of(message)
     news = written(draft)
     kept = written(stored) if stored else []
@@ -84,7 +93,13 @@ def apply_request(
         replaced = {_position(stored, each) for each in news}
         kept = [each for each in kept if _position(stored, each) not in replaced]
     for each in news:
-        _make_own(each, counterpart(stored, each.recurrence_id), own, is_complete=is_complete)
+        _make_own(
+            each,
+            counterpart(stored, each.recurrence_id),
+            own,
+            is_complete=is_complete,
+            is_named=is_named,
+        )
     ordered = sorted(kept + news, key=lambda each: each.recurrence_id is not None)
     zones = [zone for x in (stored, message) if x for zone in x.calendar.named("VTIMEZONE")]
     return CalendarObject.build(new_calendar(zones + [each.component for each in ordered]))
@@ -209,7 +224,12 @@ def _is_newer(each: Occurrence, stored: CalendarObject) -> bool:
 
 
 def _make_own(
-    each: Occurrence, before: Occurrence | None, own: list[str], *, is_complete: bool
+    each: Occurrence,
+    before: Occurrence | None,
+    own: list[str],
+    *,
+    is_complete: bool,
+    is_named: bool,
 ) -> None:
     """Replace the sender's alarms and idea of the answer by those of the recipient."""
     event = each.component
@@ -217,6 +237,9 @@ def _make_own(
     event.children = [child for child in event.children if child.name != "VALARM"]
     if find_attendee(event, own) is None:  # It has come through a list, or was passed on.
         event.properties.append(new_attendee(own[0]))
+        is_named = False
+    if not is_named:
+        set_attendees(event, own, **{UNNAMED: "TRUE"})
     if not is_complete:
         set_attendees(event, own, partstat=UNANSWERED)
     if before is None:
@@ -225,10 +248,16 @@ def _make_own(
     event.children += model.named("VALARM")
     private = ("CLASS",) if model.word("CLASS") not in ("", "PUBLIC") else ()
     personal = [line for line in model.properties if line.name in _PERSONAL + private]
+    if is_unnamed_and_open(model):  # The busy times must not depend on what only members have got.
+        personal = [line for line in personal if line.name != "TRANSP"]
     event.remove(*(line.name for line in personal))
     event.properties += personal
     line = find_attendee(model, own)
-    if line and not is_moved(before, each) and not is_cancelled(model):
+    if line is None or is_moved(before, each) or is_cancelled(model):
+        return
+    # An organizer who replaces the recipient by a group drops the answer.
+    is_replaced = is_complete and not is_named and not line.parameter(UNNAMED)
+    if not is_replaced or answer_of(line) == "DECLINED":
         set_attendees(event, own, partstat=answer_of(line), rsvp=line.parameter("RSVP"))
 
 

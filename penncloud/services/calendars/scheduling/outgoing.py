@@ -24,6 +24,7 @@ from penncloud.services.calendars.scheduling.versions import (
     changed_exclusions,
     counterpart,
     differs,
+    draft_of,
     is_cancelled,
     is_moved,
     written,
@@ -100,21 +101,38 @@ def invited(content: CalendarObject | None) -> dict[str, frozenset[str]]:
     return {address: frozenset(keys) for address, keys in found.items()}
 
 
+def only_served(content: CalendarObject | None) -> CalendarObject | None:
+    """Return an event without the attendees to whom the server sends nothing, or itself if it has none."""
+    if content is None or not any(map(_unserved, content.components)):
+        return content
+    draft = draft_of(content)
+    for event in draft.components:
+        unserved = _unserved(event)
+        event.properties = [
+            x for x in event.properties if x.name != "ATTENDEE" or address_of(x) not in unserved
+        ]
+    return CalendarObject.build(draft.calendar)
+
+
+def _unserved(event: Component) -> set[str]:
+    return {address for address, line in attendees(event).items() if not is_served(line)}
+
+
 def messages_to(
-    address: str,
+    addresses: Collection[str],
     old: CalendarObject | None,
     new: CalendarObject | None,
     stamp_s: float,
     *,
     is_mail: bool,
 ) -> list[Message]:
-    """Return what an attendee is sent for a change by the organizer.
+    """Return what the attendee with some addresses is sent for a change by the organizer.
 
     A calendar of this cloud always gets all that the attendee is invited to. Gmail and Outlook expect a
     message for each occurrence that has changed.
     """
-    had = [each for each in written(old) if _attends(each, address)] if old else []
-    has = [each for each in written(new) if _attends(each, address)] if new else []
+    had = [each for each in written(old) if _attends(each, addresses)] if old else []
+    has = [each for each in written(new) if _attends(each, addresses)] if new else []
     if new is None or not has:
         ended = had[:1] if had and had[0].recurrence_id is None else had
         return [_cancellation(old, ended, stamp_s)] if old and ended else []
@@ -127,7 +145,7 @@ def messages_to(
     dates = changed_exclusions(old, new)
     if _is_news(former, master) or len(dates) > _MAX_COMPARED_DATES:
         return [Message("changed", whole, has[0])]
-    singles = list(_single_messages(address, old, new, dates, stamp_s))
+    singles = list(_single_messages(addresses, old, new, dates, stamp_s))
     if len(singles) > (MAX_SINGLE_MESSAGES if is_mail else 1):
         return [Message("changed", whole, has[0])]
     if is_mail:
@@ -187,9 +205,10 @@ def _answer(occurrence: Occurrence | None, own: Collection[str]) -> str:
     return answer_of(line) if line else ""
 
 
-def _attends(occurrence: Occurrence, address: str) -> bool:
-    line = find_attendee(occurrence.component, [address])
-    return line is not None and is_served(line) and not is_cancelled(occurrence.component)
+def _attends(occurrence: Occurrence, addresses: Collection[str]) -> bool:
+    lines = attendees(occurrence.component)
+    is_listed = any(each in lines and is_served(lines[each]) for each in addresses)
+    return is_listed and not is_cancelled(occurrence.component)
 
 
 def _guests(occurrences: Iterable[Occurrence]) -> set[tuple[str, str]]:
@@ -201,14 +220,18 @@ def _is_news(before: Occurrence | None, after: Occurrence | None) -> bool:
 
 
 def _single_messages(
-    address: str, old: CalendarObject, new: CalendarObject, dates: Iterable[Time], stamp_s: float
+    addresses: Collection[str],
+    old: CalendarObject,
+    new: CalendarObject,
+    dates: Iterable[Time],
+    stamp_s: float,
 ) -> Iterator[Message]:
     overridden = [each.recurrence_id for each in written(old) + written(new)]
     originals = {instant(each): each for each in (*dates, *overridden) if each}
     count = 0
     for _, original in sorted(originals.items()):
         before, after = (
-            each if (each := x.series.find(original)) and _attends(each, address) else None
+            each if (each := x.series.find(original)) and _attends(each, addresses) else None
             for x in (old, new)
         )
         if count <= MAX_SINGLE_MESSAGES and _is_news(before, after):

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
 from penncloud.services.base.addresses import comparable
+from penncloud.services.calendars.busy import UNNAMED
 from penncloud.services.calendars.components import Component, Property
 from penncloud.services.calendars.fields import written_address
 
@@ -25,6 +26,7 @@ _BOOKKEEPING: Final = (
     "SCHEDULE-STATUS",
     "SCHEDULE-FORCE-SEND",
     "MEMBER",
+    UNNAMED,
     REPLY_STAMP,
     COMMENT,
 )

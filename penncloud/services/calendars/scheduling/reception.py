@@ -33,7 +33,6 @@ from penncloud.services.calendars.scheduling.participants import find_attendee
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.times import DAY_S
 from penncloud.services.calendars.view import (
-    UNNAMED,
     UNTOUCHED,
     CalendarView,
     Item,
@@ -100,7 +99,9 @@ class Reception:
         self._addresses = addresses
         self.inbox = Inbox(common.table, common.environment.now)
 
-    async def receive_mail(self, owner: str, text: str, sender: str, author: str) -> None:
+    async def receive_mail(
+        self, owner: str, text: str, sender: str, author: str, is_named: bool
+    ) -> None:
         """Apply the calendar part of a mail from `sender`. `author` is the proven address, or ""."""
         # The page of the mail shows the reason.
         with suppress(BadObject, QuotaExceeded, NoSuchCollection):
@@ -113,16 +114,26 @@ class Reception:
             is_proven = bool(author) and (
                 author == claimed or await self._is_alias(claimed, author)
             )
-            await self.receive(owner, message, "proven" if is_proven else "unproven", sender)
+            await self.receive(
+                owner, message, "proven" if is_proven else "unproven", sender, is_named=is_named
+            )
 
     async def receive(
-        self, user: str, message: CalendarObject, trust: Trust, sender: str = "", former: str = ""
+        self,
+        user: str,
+        message: CalendarObject,
+        trust: Trust,
+        sender: str = "",
+        former: str = "",
+        *,
+        is_named: bool = True,
     ) -> Effect:
         """Apply a message as far as `trust` allows. Raises BadObject, QuotaExceeded, NoSuchCollection.
 
         former: the address of an organizer of this cloud from whom that of the message takes over.
+        is_named: see `apply_request`.
         """
-        effect = await self._apply(user, message, trust, sender, former)
+        effect = await self._apply(user, message, trust, sender, former, is_named=is_named)
         if effect.result and method_of(message) == "REPLY":
             address = replying_attendee(message, sender)
             await self._refresh_others(user, effect.result, message, address)
@@ -145,7 +156,14 @@ class Reception:
             await self._refresh_others(view.owner, item.content, message, address)
 
     async def effect(
-        self, user: str, message: CalendarObject, trust: Trust, sender: str = "", former: str = ""
+        self,
+        user: str,
+        message: CalendarObject,
+        trust: Trust,
+        sender: str = "",
+        former: str = "",
+        *,
+        is_named: bool = True,
     ) -> Effect:
         """Return what a message would do, without doing it. Raises BadObject."""
         method, organizer = method_of(message), organizer_of(message)
@@ -181,11 +199,16 @@ class Reception:
             return Effect(copy)
         if method == "CANCEL":
             return Effect(copy, stored and apply_cancel(stored, message))
-        own = await self._addresses.own(user, message)
+        # In a copy of version 0.4, the only member of a group has answered under its address.
+        has_own_line = stored is None or find_attendee(stored.main, [self._addresses.main(user)])
+        host = organizer.partition("@")[0] if trust == "local" and has_own_line else ""
+        own = await self._addresses.own(user, message, host=host)
         if copy is None and trust != "confirmed" and has_declined(message, own):
             return Effect(None)
         message.check()
-        result = apply_request(stored, message, own, is_complete=trust == "local")
+        result = apply_request(
+            stored, message, own, is_complete=trust == "local", is_named=is_named
+        )
         if result is not None:
             result.check()
         return Effect(copy, result)
@@ -209,11 +232,18 @@ class Reception:
 
     @retry_on_conflict
     async def _apply(
-        self, user: str, message: CalendarObject, trust: Trust, sender: str, former: str
+        self,
+        user: str,
+        message: CalendarObject,
+        trust: Trust,
+        sender: str,
+        former: str,
+        *,
+        is_named: bool,
     ) -> Effect:
         # It is read first, so that the write fails if another message has added the event meanwhile.
         default = await self._calendars.open(user, DEFAULT)
-        effect = await self.effect(user, message, trust, sender, former)
+        effect = await self.effect(user, message, trust, sender, former, is_named=is_named)
         if (result := effect.result) is None:
             return effect
         copy = effect.stored
@@ -225,11 +255,6 @@ class Reception:
         else:
             notes.pop(UNPROVEN, None)
             notes |= {INVITED: "cloud" if trust == "local" else "mail", TAG: etag_of(result.data)}
-        if method_of(message) == "REQUEST":
-            notes.pop(UNNAMED, None)
-            main = [self._addresses.main(user)]
-            if find_attendee(result.main, main) and not find_attendee(message.main, main):
-                notes[UNNAMED] = ""
         if copy is None and trust in ("proven", "unproven"):
             if not await self._takes_mail(default):
                 return Effect(None)

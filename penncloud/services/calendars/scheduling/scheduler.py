@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from math import inf
 from typing import Final
@@ -274,19 +274,25 @@ class Scheduling:
         groups: dict[object, list[Letter]] = {}
         statuses: dict[str, set[str]] = {SENT: set(), DELIVERED: set(), UNKNOWN: set()}
         pace, size = Pace(self._common.environment), 0
-        for address, route in _deliveries(routes, host, before, after):
-            if address in own or (route.is_mailed and is_over):
+        guests = {address: route for address, route in routes.items() if address not in own}
+        # Otherwise a member would take a line for which nothing is sent as a personal invitation.
+        for_members = outgoing.only_served(old), outgoing.only_served(draft)
+        for addresses, route in _deliveries(guests, host, after):
+            address = addresses[0]
+            if route.is_mailed and is_over:
                 continue
             if not routes[address]:
                 statuses[UNKNOWN].add(address)
                 continue
-            is_again = address in repeated and address in after
+            is_again = any(each in repeated and each in after for each in addresses)
+            had, has = for_members if route.is_hidden else (old, draft)
             # Attendees of the same occurrences get the same messages.
-            group = (before.get(address), after.get(address), is_again, route.is_mailed)
+            keys = _keys_of(addresses, before), _keys_of(addresses, after)
+            group = (keys, is_again, route.is_mailed, had is old and has is draft)
             if group not in groups:
                 await pace.step()
                 messages = outgoing.messages_to(
-                    address, None if is_again else old, draft, stamp_s, is_mail=route.is_mailed
+                    addresses, None if is_again else had, has, stamp_s, is_mail=route.is_mailed
                 )
                 groups[group] = list(map(_letter, messages))
                 size += sum(len(each.data) for each in groups[group])
@@ -294,12 +300,12 @@ class Scheduling:
                     raise TooManyAttendees("the event is too large to be sent to its attendees")
             for letter in groups[group]:
                 _address_to(letter, address, route)
-                if letter.news != "refreshed":
+                if letter.news != "refreshed" and not route.is_hidden:
                     statuses[SENT if route.is_mailed else DELIVERED].add(address)
         for event in draft.components if draft else ():
             set_attendees(event, repeated, schedule_force_send="")
-            for status, addresses in statuses.items():
-                set_attendees(event, addresses & after.keys(), schedule_status=status)
+            for status, reached in statuses.items():
+                set_attendees(event, reached & after.keys(), schedule_status=status)
         return [letter for letters in groups.values() for letter in letters]
 
     async def _routes(
@@ -329,15 +335,16 @@ class Scheduling:
                 # A short line with a group becomes hundreds, in each changed occurrence.
                 if (lines := lines + len(event.properties)) > MAX_LINES:
                     raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
-        hidden = {x for each in listed if routes[each].is_hidden for x in routes[each].users}
-        _check_number(hidden - {host})
-        # An address that its members have replaced stays only for those who need mail. If it was stored,
-        # it was hidden then, and they have their copies through it.
-        return {
-            key: evolve(x, is_hidden=True) if x.members and not x.is_mailed else x
-            for key, x in routes.items()
-            if x.is_mailed or not x.members or key in before
-        }
+        if draft:
+            added = [routes[address] for address in listed if address not in before]
+            _check_number(self._unlisted_members(draft, added) - {host})
+        return _without_replaced_groups(routes, before)
+
+    def _unlisted_members(self, draft: CalendarObject, routes: Iterable[Route]) -> set[str]:
+        """Return the users who would be added to the attendees if their groups were not hidden."""
+        listed = {address for event in draft.components for address in attendees(event)}
+        members = {user for route in routes if route.is_hidden for user in route.users}
+        return {user for user in members if self.addresses.main(user) not in listed}
 
     async def _describe(
         self, event: Component, routes: Mapping[str, Route], before: Mapping[str, object]
@@ -422,29 +429,43 @@ def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[
     }
 
 
-def _deliveries(
-    routes: Mapping[str, Route],
-    host: str,
-    before: Mapping[str, frozenset[str]],
-    after: Mapping[str, frozenset[str]],
-) -> Iterator[tuple[str, Route]]:
-    """Yield addresses with a route that is either mailed or local.
-
-    The members of a hidden group can also be listed by name, or in another group. They get only the messages
-    for the address with the most occurrences, so that the removal of the other one cancels nothing.
-    """
-    local = {key: x for key, x in routes.items() if x.is_hidden or not x.is_mailed}
-    hidden = {user for each in local.values() if each.is_hidden for user in each.users}
-    ranked = sorted(
-        local, key=lambda x: (len(after.get(x, ())), len(before.get(x, ())), not local[x].is_hidden)
-    )
-    best = {user: address for address in ranked for user in local[address].users if user != host}
+def _without_replaced_groups(
+    routes: Mapping[str, Route], before: Collection[str]
+) -> dict[str, Route]:
+    """Leave out the groups whose members have replaced them, unless others behind them need mail."""
+    kept = {}
     for address, route in routes.items():
-        if address in local:
-            users = [x for x in route.users if x not in hidden or best.get(x) == address]
-            yield address, Route(users, room=route.room)
+        if route.is_mailed or not route.members:
+            kept[address] = route
+        elif address in before:  # It was hidden then, so the members have their copies through it.
+            kept[address] = evolve(route, is_hidden=True)
+    return kept
+
+
+def _deliveries(
+    routes: Mapping[str, Route], host: str, after: Collection[str]
+) -> Iterator[tuple[list[str], Route]]:
+    """Yield addresses with a route that is either mailed or local. Failures are reported for the first one.
+
+    The members of a hidden group can also be listed by name, or in another group. Each gets a hidden route
+    with all these addresses, so that the removal of one cancels nothing.
+    """
+    members = {user: list[str]() for x in routes.values() if x.is_hidden for user in x.users}
+    for address, route in routes.items():
+        if route.is_hidden or not route.is_mailed:
+            yield [address], Route([x for x in route.users if x not in members], room=route.room)
+            for user in members.keys() & route.users:
+                members[user].append(address)
         if route.is_mailed:
-            yield address, route
+            yield [address], Route(is_mailed=True)
+    for user, addresses in members.items():
+        if user != host:
+            addresses.sort(key=lambda each: (each not in after, routes[each].is_hidden))
+            yield addresses, Route([user], is_hidden=True)
+
+
+def _keys_of(addresses: Iterable[str], invited: Mapping[str, frozenset[str]]) -> frozenset[str]:
+    return frozenset[str]().union(*{invited[each] for each in addresses if each in invited})
 
 
 def _letter(message: outgoing.Message) -> Letter:
