@@ -141,7 +141,8 @@ class PeopleField extends HTMLElement {
     }
     let content;
     try {
-      content = await load(`${this.dataset.url}/chips`, { method: "POST", body: new URLSearchParams({ text }) });
+      const body = new URLSearchParams({ text, kind: this.dataset.kind });
+      content = await load(`${this.dataset.url}/chips`, { method: "POST", body });
     } catch {
       return; // The text is checked when the form is submitted.
     }

@@ -7,6 +7,12 @@ from playwright.sync_api import expect
 from tests.journeys.journey import Journey
 from tests.services.invitations import mail_with, vcalendar, vevent
 
+PASTE = """(input, text) => {
+  const clipboardData = new DataTransfer();
+  clipboardData.setData("text/plain", text);
+  input.dispatchEvent(new ClipboardEvent("paste", { clipboardData, cancelable: true }));
+}"""
+
 
 class InvitationJourney(Journey):
     def test_answer_in_the_message_and_show_a_room(self):
@@ -35,3 +41,17 @@ class InvitationJourney(Journey):
         page.get_by_role("button", name="Show its bookings").click()
         expect(page.get_by_role("button", name="Remove from my calendars")).to_be_visible()
         self.check_page(visitor)
+
+    def test_paste_the_most_attendees_with_their_names(self):
+        visitor = self.new_user("host.of.many")
+        page = visitor.page
+        page.goto(self.origin(visitor) + "/calendar?view=week&date=2020-03-04")
+        page.get_by_role("link", name="New event").click()
+        page.get_by_label("Title").fill("Assembly")
+        lines = [f"Alexandra Müller <alexandra.mueller{x}@penncloud>" for x in range(500)]
+        page.get_by_label("Attendees").evaluate(PASTE, "\n".join(lines))
+        expect(page.locator("people-field .chip")).to_have_count(500)
+        page.get_by_role("button", name="Save").click()
+        page.get_by_role("button", name="Assembly").click()
+        page.get_by_role("link", name="Edit").click()
+        expect(page.locator("people-field .chip")).to_have_count(500)

@@ -16,6 +16,12 @@ class FormTests(PagesCase):
         self.assertEqual(answer.status, 200, answer.text)
         self.assertEqual((await self.create(attendees=", ".join(GUESTS))).status, 400)
 
+    async def test_pasted_list_with_full_names_is_accepted(self):
+        named = [f"Alexandra Müller-Lüdenscheidt <{each}>" for each in GUESTS]
+        answer = await self.create(attendees="; ".join(named[1:]))
+        self.assertEqual(answer.status, 200, answer.text)
+        self.assertIn("at most 500 attendees", (await self.create(attendees="; ".join(named))).text)
+
 
 class ApiTests(ApiCase):
     async def create(self, addresses):

@@ -110,9 +110,9 @@ _Tokens = Sequence[_Token]
 _Context = Literal["alone", "list"]
 
 
-def read_typed(text: str) -> TypedAddresses:
+def read_typed(text: str, max_bytes: int = MAX_TYPED_BYTES) -> TypedAddresses:
     """Return the recipients in a field. Accepts any text."""
-    if len(text.encode("utf-8", "replace")) > MAX_TYPED_BYTES:
+    if len(text.encode("utf-8", "replace")) > max_bytes:
         question = Question("the list of recipients is too long; divide it among several messages")
         return TypedAddresses((), (question,))
     reader = _Reader()

@@ -13,7 +13,7 @@ from penncloud.services.base.addresses import NamedAddress, comparable
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.busy import Busy
 from penncloud.services.calendars.components import Component
-from penncloud.services.calendars.fields import MAX_ATTENDEES, Attendee, BadEvent, attendees_of
+from penncloud.services.calendars.fields import Attendee, BadEvent, attendees_of
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.scheduling.participants import address_of, participants
 from penncloud.services.calendars.times import instant
@@ -28,7 +28,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
-from penncloud.web.mail import read_recipients
+from penncloud.web.mail import ATTENDEES, read_recipients
 
 MAX_FREE_TIMES: Final = 20
 _MAX_DAYS: Final = 31
@@ -109,7 +109,7 @@ async def read_addresses(context: WebContext, text: str) -> dict[str, NamedAddre
     if not text.strip(" ,;"):
         return {}
     try:
-        recipients = await read_recipients(context, [text], (), (), at_most=MAX_ATTENDEES)
+        recipients = await read_recipients(context, [text], (), (), limits=ATTENDEES)
     except InvalidMessage as error:
         raise BadEvent(str(error)) from None
     return {comparable(each.address): each for each in recipients.to}

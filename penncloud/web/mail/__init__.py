@@ -33,13 +33,13 @@ from penncloud.web.mail._file_picker import FilePicker
 from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._places import Places, folder_path, place_of
-from penncloud.web.mail._recipients import RecipientPages, read_recipients
+from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
 from penncloud.web.mail._template_filters import add_filters
 
-__all__ = ["Correspondents", "folder_path", "mount", "read_recipients"]
+__all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipients"]
 
 
 def mount(app: Application, context: WebContext) -> None:

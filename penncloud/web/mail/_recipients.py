@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.dns import DnsClient, LookupFailed
@@ -16,12 +17,13 @@ from penncloud.services.base.addresses import (
     comparable,
     parse_address,
 )
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both, gather, gather_limited
+from penncloud.services.calendars.fields import MAX_ATTENDEES
 from penncloud.services.contacts.finding import Suggested, suggest_recipients
 from penncloud.services.identity.names import find_name
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import AmbiguousNames
-from penncloud.services.mail.destinations import Author, MembersOnly
+from penncloud.services.mail.destinations import Author, MembersOnly, Resolved
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.sending import InvalidMessage, Recipients
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
@@ -39,6 +41,25 @@ _MAX_NAME_CHARS: Final = 64
 # Problems of one field that are shown at a time.
 _MAX_PROBLEMS: Final = 3
 _MAX_SUGGESTIONS: Final = 12
+_RESOLVED_AT_ONCE: Final = 16
+MAX_TYPED_ATTENDEE_BYTES: Final = 80_000
+
+
+@frozen
+class FieldLimits:
+    """What a field with addresses takes. `refusal` is the text for too many entries."""
+
+    entries: int
+    size_bytes: int
+    refusal: str
+
+
+_RECIPIENTS: Final = FieldLimits(
+    MAX_RECIPIENTS, MAX_TYPED_BYTES, f"a message has 1 to {MAX_RECIPIENTS} recipients"
+)
+ATTENDEES: Final = FieldLimits(
+    MAX_ATTENDEES, MAX_TYPED_ATTENDEE_BYTES, f"an event can have at most {MAX_ATTENDEES} attendees"
+)
 
 
 class RecipientPages(Pages):
@@ -72,7 +93,8 @@ class RecipientPages(Pages):
             text = await people_field.with_usernames(self._context, request.form().text("text", ""))
         except AmbiguousNames as error:
             return people_field.chips(self._context, request, (), sentence(error))
-        entries, questions = await _read_field(self._context, text)
+        limits = ATTENDEES if request.form().text("kind", "") == "attendees" else _RECIPIENTS
+        entries, questions = await _read_field(self._context, text, limits)
         if questions:
             return people_field.chips(self._context, request, (), " ".join(_sentences(questions)))
         choices = await self._choices(entries, await self._problems(request.login.name, entries))
@@ -118,7 +140,10 @@ class RecipientPages(Pages):
                 problems[each] = sentence(error)
         local_delivery = self._cloud.mail.delivery
         local = [each for each in found if local_delivery.is_local(found[each])]
-        destinations = await gather(local_delivery.resolve(found[each]) for each in local)
+        known: Resolved = {}
+        destinations = await gather_limited(
+            _RESOLVED_AT_ONCE, (local_delivery.resolve(found[each], known) for each in local)
+        )
         for each, destination in zip(local, destinations, strict=True):
             if not destination.is_active:
                 problems[each] = sentence(UnknownRecipients([str(found[each])]))
@@ -165,15 +190,15 @@ async def _accepts_mail(dns: DnsClient, domain: str) -> bool:
 
 
 async def _read_field(
-    context: WebContext, text: str, at_most: int = MAX_RECIPIENTS
+    context: WebContext, text: str, limits: FieldLimits = _RECIPIENTS
 ) -> tuple[Sequence[NamedAddress], list[str]]:
     """Return the recipients that a user has typed, and what the user has to correct before they count."""
     if not text:
         return (), []
-    typed = await context.environment.run_in_thread(read_typed, text)
+    typed = await context.environment.run_in_thread(read_typed, text, limits.size_bytes)
     words = list({each.word for each in typed.questions if each.word})
-    if max(len(typed.entries), len(words) // 4) > at_most:
-        return (), [f"a message has 1 to {at_most} recipients"]
+    if max(len(typed.entries), len(words) // 4) > limits.entries:
+        return (), [limits.refusal]
 
     async def is_local(word: str) -> bool:
         if len(word) > _MAX_NAME_CHARS:
@@ -186,18 +211,18 @@ async def _read_field(
 
 
 async def read_recipients(
-    context: WebContext, *typed: Sequence[str], at_most: int = MAX_RECIPIENTS
+    context: WebContext, *typed: Sequence[str], limits: FieldLimits = _RECIPIENTS
 ) -> Recipients:
     """Return the recipients of a message, each in the first field that has it. Raises InvalidMessage.
 
-    `typed` are the texts of To, Cc and Bcc. Each can have `at_most` recipients.
+    `typed` are the texts of To, Cc and Bcc. `limits` apply to each.
     """
     addresses: dict[str, Address] = {}
     fields: list[tuple[NamedAddress, ...]] = []
     for texts in typed:
         entries: list[NamedAddress] = []
         for text in texts:
-            found, problems = await _read_field(context, text, at_most)
+            found, problems = await _read_field(context, text, limits)
             if problems:
                 raise InvalidMessage(problems[0])
             entries += found
