@@ -43,8 +43,7 @@ class SuccessionTests(ChatCase):
         self.assertEqual(self.managers(), ("anna", "carl"))
 
     def sweep(self, owner):
-        for kind in self.cloud.jobs.owner_kinds:
-            self.do(self.cloud.jobs.schedule(kind, owner))
+        self.do(self.cloud.jobs.schedule_owner(owner))
         self.clock.advance(3600)
         self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
 

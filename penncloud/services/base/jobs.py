@@ -155,6 +155,11 @@ class Jobs:
         """Request a run that begins after `delay_s`. The request is durable when this returns."""
         await self._request(kind, key, delay_s, delay_s)
 
+    async def schedule_owner(self, owner: str) -> None:
+        """Request a run of all `owner_kinds`, like `schedule`."""
+        for kind in self.owner_kinds:
+            await self._request(kind, owner, 0.0, 0.0, is_likely_new=True)
+
     async def mutate(
         self, row: bytes, operations: Sequence[SubOperation], kind: JobKind, key: str
     ) -> MutationResult:
@@ -249,10 +254,19 @@ class Jobs:
         key: str,
         change: Callable[[Job], Job],
         deadline_s: float | None = None,
+        *,
+        is_likely_new: bool = False,
     ) -> Job:
-        """Replace a job atomically by `change(job)`, and return that. `Job()` stands for no job."""
+        """Replace a job atomically by `change(job)`, and return that. `Job()` stands for no job.
+
+        `is_likely_new` saves the read for a change that would create the job. A conflict has a stored one.
+        """
         column = _JOB + key.encode()
-        cell = await self._table.get(kind.row, column, deadline_s=deadline_s)
+        cell = (
+            None
+            if is_likely_new
+            else await self._table.get(kind.row, column, deadline_s=deadline_s)
+        )
         version, value = (0, None) if cell is None else (cell.version, cell.value)
         for _ in range(_MAX_ATTEMPTS):
             old = Job() if value is None else _decode(value)
@@ -286,6 +300,8 @@ class Jobs:
         earliest_s: float,
         latest_s: float,
         deadline_s: float | None = None,
+        *,
+        is_likely_new: bool = False,
     ) -> float:
         """Request a run in `latest_s`, unless one is requested between the two delays. Return its time."""
         now = self._now()
@@ -302,7 +318,7 @@ class Jobs:
                 del requests[min(range(MAX_REQUESTS), key=lambda i: requests[i + 1] - requests[i])]
             return msgspec.structs.replace(job, requests=tuple(requests))
 
-        job = await self.change(kind, key, add, deadline_s)
+        job = await self.change(kind, key, add, deadline_s, is_likely_new=is_likely_new)
         return max(suitable(job), default=now + latest_s)
 
 

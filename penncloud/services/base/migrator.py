@@ -94,16 +94,12 @@ class Migrator:
         for migration in self._migrations.between(version.complete, version.begun):
             await self._migrations.conversions[migration](owner)
         # The older servers may have left work without a job.
-        await self._schedule_all(owner)
+        await self._jobs.schedule_owner(owner)
 
     async def _sweep(self, _: str) -> float:
         cell = await self._table.get(*SWEEP_CELL)
         last = "" if cell is None else cell.value.decode()
         for owner in await self._next_owners(last, 1) or await self._next_owners("", 1):
-            await self._schedule_all(owner)
+            await self._jobs.schedule_owner(owner)
             await self._table.put(*SWEEP_CELL, owner.encode())
         return self._now() + SWEEP_S
-
-    async def _schedule_all(self, owner: str) -> None:
-        for kind in self._jobs.owner_kinds:
-            await self._jobs.schedule(kind, owner)
