@@ -1,0 +1,37 @@
+"""Base of the tests of single checks of rights and quotas."""
+
+from twisted.trial.unittest import TestCase
+
+from penncloud.services.identity.accounts import ProviderLink
+from penncloud.services.identity.names import GROUPS
+from tests.services.mail_world import MailWorld
+
+
+class RightsCase(TestCase):
+    """A cloud with alice, bob, carol and admin. alice and bob are the group `lab`."""
+
+    async def setUp(self):
+        self.world = MailWorld()
+        self.cloud = self.world.cloud
+        self.accounts, self.groups = self.cloud.accounts, self.cloud.groups
+        await self.groups.create("lab", members=["alice", "bob"])
+
+    async def refuses(self, error, awaitable, text=""):
+        with self.assertRaises(error) as caught:
+            await awaitable
+        self.assertIn(text, str(caught.exception))
+
+    async def change_lab_without_cleanup(self, **changes):
+        """Change the group, while the store is unavailable for everything that follows."""
+        table = self.world.table
+        before = table.rows()[GROUPS][b"lab"]
+        table.is_row_unavailable = lambda _: table.rows()[GROUPS][b"lab"] != before
+        await self.groups.update("lab", **changes)
+        table.is_row_unavailable = lambda _: False
+
+    async def let_lapse(self, name):
+        """Let the access end that a provider has given to the user. Return the account."""
+        link = ProviderLink("https://id.example", name, ends=self.cloud.environment.now() + 1)
+        account = await self.accounts.set_link(name, link)
+        self.world.offset_s += 2
+        return account

@@ -1,0 +1,48 @@
+"""The checks of tokens, sessions and logins against the present state of their account."""
+
+from penncloud.services.identity.api_tokens import TokenRefused
+from penncloud.services.identity.app_logins import AppLogins, InvalidLogin
+from penncloud.services.identity.oidc_claims import Identity
+from tests.services.rights_case import RightsCase
+
+
+class AccountRightTests(RightsCase):
+    async def test_disabled_user_gets_no_token(self):
+        await self.accounts.set_enabled("bob", False)
+        await self.refuses(
+            TokenRefused, self.cloud.api_tokens.create("bob", "Script", ["files"], actor="admin")
+        )
+
+    async def test_token_of_a_former_administrator_loses_that_scope(self):
+        await self.accounts.set_administrator("bob", True)
+        token, _ = await self.cloud.api_tokens.create(
+            "bob", "Script", ["admin", "files"], actor="bob"
+        )
+        await self.accounts.set_administrator("bob", False)
+        self.assertEqual((await self.cloud.api_tokens.verify(token)).scopes, ["files"])
+
+    async def test_no_session_starts_after_the_access_from_a_provider_has_ended(self):
+        self.assertIsNone(await self.cloud.sessions.start(await self.let_lapse("bob")))
+
+    async def test_login_of_a_disabled_user_at_the_provider_changes_nothing(self):
+        links, issuer = self.cloud.oidc_links, "https://id.example"
+        await links.link("admin", "carol", issuer, "subject", 30)
+        account = await self.accounts.set_enabled("carol", False)
+        await links.log_in(issuer, Identity("subject", "", "", "carol", {"lab": True}), 60)
+        self.assertEqual(await self.accounts.get("carol"), account)
+        self.assertNotIn("carol", (await self.groups.get("lab")).members)
+
+    async def test_device_is_not_trusted_when_the_account_has_changed_during_the_login(self):
+        account = await self.accounts.get("bob")
+        await self.accounts.set_enabled("bob", False)
+        self.assertEqual(await self.cloud.authenticator.two_factor.trust_device(account), "")
+
+    async def test_apps_link_gives_no_password_for_a_second_user(self):
+        cloud = self.cloud
+        logins = AppLogins(
+            cloud.table, cloud.environment, cloud.authenticator.tokens, cloud.ways_in
+        )
+        login = await logins.start("Phone")
+        await logins.grant(login.page_token, "alice")
+        await self.refuses(InvalidLogin, logins.grant(login.page_token, "bob"))
+        self.assertEqual(await self.cloud.authenticator.app_passwords.all("bob"), [])
