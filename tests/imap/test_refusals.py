@@ -1,7 +1,17 @@
 """Refusals that no other check repeats."""
 
+from prometheus_client import CollectorRegistry
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.imap.context import ImapContext
+from penncloud.imap.open_connections import ImapConnections
+from penncloud.imap.server import ImapServer
+from penncloud.platform.config import Imap
+from penncloud.services.identity.accounts import ProviderLink
+from tests.harness.slow_client import SlowClient
 from tests.imap.test_shared import INBOX, SharedCase
 from tests.imap.world import HELLO
+from tests.services.mail_world import PASSWORD, MailWorld
 
 
 class RefusalTests(SharedCase):
@@ -19,3 +29,29 @@ class RefusalTests(SharedCase):
 
     async def test_others_have_no_rights_to_a_personal_folder(self):
         self.assertTrue((await self.bob.command("LISTRIGHTS INBOX alice"))[0].endswith(' ""'))
+
+
+class LapsedAccessTests(SynchronousTestCase):
+    """Nothing is written when the access from a provider ends, so connections have to ask."""
+
+    def setUp(self):
+        world, config = MailWorld(), Imap(id="imap-1")
+        self.clock = world.clock
+        self.addCleanup(self.clock.advance, 0)
+        link = ProviderLink("https://id.example", "bob", ends=world.environment.now() + 10)
+        self.successResultOf(world.accounts.set_link("bob", link))
+        connections = ImapConnections(self.clock, CollectorRegistry(), config)
+        self.client = SlowClient(
+            ImapServer(ImapContext(world.cloud, config, None), connections, is_encrypted=True)
+        )
+        self.addCleanup(self.client.close)
+        self.assertIn(b"a OK", self.client.send(f'a LOGIN bob "{PASSWORD}"\r\n'.encode()))
+
+    def test_next_command_ends_the_connection(self):
+        self.clock.advance(600)
+        self.assertEqual(self.client.send(b"b NOOP\r\n"), b"* BYE Please log in again\r\n")
+
+    def test_idle_ends(self):
+        self.client.send(b"b SELECT INBOX\r\nc IDLE\r\n")
+        self.clock.advance(600)
+        self.assertIn(b"* BYE Please log in again", self.client.take())

@@ -1,5 +1,6 @@
 """Base of the tests of single checks of rights and quotas."""
 
+from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.identity.accounts import ProviderLink
@@ -35,3 +36,11 @@ class RightsCase(TestCase):
         account = await self.accounts.set_link(name, link)
         self.world.offset_s += 2
         return account
+
+    async def delete_user(self, name, heir):
+        await self.cloud.deletions.start(name, heir, actor="admin")
+        ended = []
+        Deferred.fromCoroutine(self.cloud.deletions.complete(name)).addBoth(ended.append)
+        while not ended:
+            self.world.clock.advance(1)
+        self.assertFalse(await self.accounts.exists(name), ended)

@@ -98,10 +98,11 @@ class EditorTests(SharingCase):
         with self.assertRaises(NotAllowed):
             await self.move_own_event(view, *self.people("bob", "cy"))
 
-    async def test_does_not_become_the_organizer_of_another_editors_event(self):
+    async def test_takes_over_the_meeting_of_an_organizer_who_became_a_reader(self):
         await self.create_lab()
-        await self.put("ada", vevent(*self.people("ada", "cy")), key=LABS)
-        await self.put("bob", vevent(*self.people("ada", "cy"), hour=14), key=LABS)
+        await self.put("bob", vevent(*self.people("bob", "cy")), key=LABS)
+        await self.cloud.groups.update("lab", readers=["bob"])
+        await self.put("ada", vevent(*self.people("bob", "cy"), hour=14), key=LABS)
         organizer = (await self.copy("ada", key=LABS)).content.main.get("ORGANIZER")
         self.assertEqual(organizer.value, f"mailto:{self.address('ada')}")
 

@@ -1,10 +1,12 @@
 """Each way to read or change somebody else's files checks the right by itself."""
 
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.entries import ROOT, NoSuchEntry, ReadOnly, SharedEntry
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.links import NoSuchLink
 from penncloud.services.files.shares import CannotShare
 from penncloud.services.identity.grants import Right
+from penncloud.services.identity.groups import INDEX_MEMBERSHIPS
 from tests.services.rights_case import RightsCase
 
 
@@ -61,11 +63,6 @@ class ReaderTests(SharedFilesCase):
         await self.refuses(ReadOnly, self.bob.undelete_target(self.own, self.folder, "old.txt"))
         await self.refuses(ReadOnly, self.bob.undelete_target(self.item, ROOT, "old.txt"))
 
-    async def test_cannot_complete_the_owners_saving(self):
-        await self.alice.rename(Item(self.docs.id, "plan.txt"), "earlier.txt")
-        await self.alice.create_file(self.docs.id, "plan.txt", b"third")
-        await self.refuses(ReadOnly, self.bob.delete_replaced(Item(self.folder, "earlier.txt")))
-
     async def test_cannot_put_a_file_aside_for_saving(self):
         await self.shares.share(self.plan, "bob", can_edit=False)
         await self.refuses(ReadOnly, self.bob.rename(Item(ROOT, "plan.txt"), "plan.txt~"))
@@ -92,10 +89,17 @@ class EditorTests(SharedFilesCase):
         await self.alice.move([Item(self.docs.id, "inner")], ROOT)
         await self.refuses(NoSuchEntry, self.bob.restore(trash_id))
 
+    async def test_cannot_complete_a_saving_after_becoming_a_reader(self):
+        await self.bob.rename(Item(self.folder, "plan.txt"), "earlier.txt")
+        await self.bob.create_file(self.folder, "plan.txt", b"third")
+        await self.share_docs(can_edit=False)
+        await self.refuses(ReadOnly, self.bob.delete_replaced(Item(self.folder, "earlier.txt")))
+
     async def test_cannot_move_another_share_into_the_folder(self):
         other = await self.files.home("carol").create_folder(ROOT, "other")
         await self.files.shares("carol").share(other, "bob", can_edit=True)
-        result = await self.bob.move([Item(ROOT, "other")], self.folder)
+        inner = await self.bob.create_folder(self.folder, "inner")
+        result = await self.bob.move([Item(ROOT, "other")], inner.id)
         self.assertRaises(SharedEntry, result.single)
 
     async def test_cannot_link_the_share_or_the_whole_home(self):
@@ -121,6 +125,8 @@ class EndedRightTests(SharedFilesCase):
         await self.refuses(NoSuchLink, self.files.open_link(link.token))
 
     async def test_former_member_loses_a_share_before_the_cleanup(self):
+        number = INDEX_MEMBERSHIPS.number
+        await self.cloud.migrations.advance(DataVersion(begun=number, complete=number))
         await self.shares.share(self.docs, "lab", can_edit=True, is_group=True)
         await self.change_lab_without_cleanup(members=["alice"])
         self.assertEqual(await self.names(self.bob), ["own.txt"])
@@ -145,3 +151,8 @@ class EndedRightTests(SharedFilesCase):
         await self.bob.delete([Item(ROOT, "plan.txt")])
         await self.accounts.set_enabled("alice", False)
         self.assertFalse(await self.bob.undelete_target(Item(ROOT, "own.txt"), ROOT, "plan.txt"))
+
+    async def test_upload_does_not_finish_in_the_storage_of_a_former_owner(self):
+        upload = await self.bob.upload(await self.share_docs(can_edit=True), "new.txt")
+        await self.delete_user("alice", heir="carol")
+        await self.refuses(NoSuchEntry, upload.finish(), "another owner")

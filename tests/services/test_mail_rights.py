@@ -1,7 +1,14 @@
 """The checks of who opens a mailbox, sends from an address, and gets its mail."""
 
 from penncloud.services.base.addresses import parse_address
+from penncloud.services.mail.destinations import Destination
+from penncloud.services.mail.local_delivery import RecipientsLeft
 from penncloud.services.mail.shared_mailboxes import NoSuchMailbox
+from penncloud.smtp.commands import Refusal
+from penncloud.smtp.inbound_delivery import Envelope
+from penncloud.smtp.submission import SubmissionService
+from tests.services.invitations import deliver
+from tests.services.mail_world import PASSWORD
 from tests.services.rights_case import RightsCase
 
 
@@ -37,3 +44,37 @@ class DisabledUserTests(RightsCase):
         await self.groups.update("lab", has_mailbox=True)
         route = await self.cloud.scheduling.addresses.route("lab@penncloud", "alice")
         self.assertEqual(list(route.users), ["alice"])
+
+    async def test_gets_no_mail_that_was_on_its_way_to_a_deleted_user(self):
+        await self.delete_user("alice", heir="carol")
+        await self.accounts.set_enabled("carol", False)
+        with self.assertRaises(RecipientsLeft):
+            await deliver(self.cloud, "alice", b"Subject: Late\r\n\r\ntext\r\n")
+
+    async def test_forwards_nothing(self):
+        self.assertTrue(await self.delivery.can_forward("alice"))
+        self.assertFalse(await self.delivery.can_forward("bob"))
+
+
+class SubmissionTests(RightsCase):
+    async def begin(self):
+        world = self.world
+        service = SubmissionService(
+            world.environment, self.cloud.authenticator, world.local_delivery, world.outbox, "mx"
+        )
+        program = await service.log_in("bob", PASSWORD, "::1")
+        recipients = {parse_address("friend@far.example"): Destination()}
+        return await program.begin(
+            Envelope(parse_address("bob@penncloud"), recipients, "::1", "pc", "ESMTPA")
+        )
+
+    async def test_own_name_at_a_foreign_domain_is_refused_as_the_author(self):
+        message = await self.begin()
+        await self.refuses(
+            Refusal, message.write(b"From: bob@far.example\r\n\r\ntext\r\n"), "5.7.1"
+        )
+
+    async def test_author_of_a_message_without_a_body_is_checked(self):
+        message = await self.begin()
+        await message.write(b"From: bob@far.example\r\n")
+        await self.refuses(Refusal, message.deliver(), "5.7.1")

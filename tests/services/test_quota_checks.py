@@ -29,6 +29,16 @@ class QuotaCase(RightsCase):
         used = (await self.cloud.quotas.usage(user)).total
         await self.accounts.set_quota(user, used + size_bytes)
 
+    def assert_one_is_refused(self, writes):
+        """Let the writes take turns at each request to the store."""
+        table = self.world.table
+        table.hold = lambda _: True
+        writing = Deferred.fromCoroutine(gather(writes))
+        while table.held:
+            table.release()
+            self.world.clock.advance(0.1)
+        self.failureResultOf(writing, QuotaExceeded)
+
 
 class MailTests(QuotaCase):
     async def setUp(self):
@@ -95,6 +105,22 @@ class FileTests(QuotaCase):
         await upload.write(bytes(100))
         await self.refuses(QuotaExceeded, upload.write(b"x"))
 
+    async def test_two_uploads_cannot_both_take_the_last_space(self):
+        await self.leave_free(100)
+        homes = {name: self.world.server(name).files.home("alice") for name in ("a", "b")}
+        self.assert_one_is_refused(
+            home.create_file(ROOT, name, bytes(60)) for name, home in homes.items()
+        )
+
+    async def test_two_parts_cannot_both_take_the_last_space(self):
+        await self.leave_free(100)
+        uploads = self.cloud.files.partial_uploads("alice")
+        await uploads.create("up")
+        parts = [await uploads.write_part("up", number) for number in (1, 2)]
+        for part in parts:
+            await part.write(bytes(60))
+        self.assert_one_is_refused(part.finish() for part in parts)
+
     async def test_versions_of_a_moved_file_need_space(self):
         folder = await self.cloud.files.home("alice").create_folder(ROOT, "docs")
         await self.cloud.files.shares("alice").share(folder, "bob", can_edit=True)
@@ -121,11 +147,4 @@ class CalendarTests(QuotaCase):
         content = event("DTSTART:20260301T090000Z", "SUMMARY:" + "x" * 2000)
         first, second = [await self.cloud.calendars.create("alice", title) for title in "AB"]
         await self.leave_free(3000)
-        table = self.world.table
-        table.hold = lambda _: True
-        both = gather(view.put("a.ics", content) for view in (first, second))
-        writing = Deferred.fromCoroutine(both)
-        while table.held:
-            table.release()
-            self.world.clock.advance(0.1)
-        self.failureResultOf(writing, QuotaExceeded)
+        self.assert_one_is_refused(view.put("a.ics", content) for view in (first, second))

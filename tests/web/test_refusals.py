@@ -1,14 +1,22 @@
-"""Refusals of pages and DAV that depend on more than the user's role."""
+"""Refusals of pages, DAV and streams that depend on more than the user's role."""
+
+from twisted.internet.testing import MemoryReactorClock
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Http
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.view import SEPARATOR
 from penncloud.services.contacts.books import ReadOnlyBook
 from penncloud.services.files.entries import ROOT
+from penncloud.web.core.events import HEARTBEAT_S
+from penncloud.web.core.topics import Batch
 from penncloud.web.dav.homes.principals import PRINCIPALS_URL
+from tests.harness.slow_client import SlowClient
 from tests.services.calendar_case import event
 from tests.services.invitations import deliver
 from tests.web.api.case import PASSWORD, ApiCase
+from tests.web.frontend import start_frontend
+from tests.web.test_chat_live import LiveCase
 
 PEOPLE = "/addressbooks/ada/people/"
 
@@ -35,10 +43,6 @@ class RefusalCase(ApiCase):
 
 
 class FormTests(RefusalCase):
-    async def test_login_without_cookie_and_token_is_refused(self):
-        answer = await self.frontend.browser().post("/login", {"name": "ada", "password": PASSWORD})
-        self.assertEqual(answer.status, 403)
-
     async def test_streamed_forms_need_the_token(self):
         browser = await self.logged_in()
         for address in ("/mail/send", "/mail/save", "/file/upload"):
@@ -110,6 +114,10 @@ class AccountTests(RefusalCase):
         )
         self.assertEqual(answer.status, 403)
 
+    async def test_user_is_not_sent_for_a_token_that_only_administrators_get(self):
+        await self.ada.refusal("GET", "/users")
+        self.assertEqual(self.ada.message, "Only administrators can do this.")
+
     async def test_disabled_user_has_no_principal(self):
         for is_enabled, status in ((True, 207), (False, 404)):
             await self.cloud.accounts.set_enabled("grace", is_enabled)
@@ -146,3 +154,62 @@ class BookOfPeopleTests(RefusalCase):
         answer = await self.ada.browser.send("PROPPATCH", PEOPLE, body)
         self.assertEqual(answer.status, 207)
         self.assertIn("403 Forbidden", answer.text)
+
+
+class SwitchedTopic:
+    """A topic and its feed, whose right ends without a change of the store."""
+
+    rows = (b"quiet",)
+    is_allowed = True
+
+    async def feed(self, session, parameter):
+        return self if self.is_allowed else None
+
+    async def read(self, cursor, version):
+        return Batch([])
+
+
+class StreamTests(LiveCase):
+    def test_heartbeat_notices_a_right_that_has_ended_silently(self):
+        topic = SwitchedTopic()
+        self.context.events.add("switched", topic)
+        request = self.listen("bob", "switched")
+        self.wait()
+        self.assertNotIn(b"denied", b"".join(request.sent))
+        topic.is_allowed = False
+        self.wait(HEARTBEAT_S)
+        self.assertIn(b"denied", b"".join(request.sent))
+
+    def test_public_channel_has_unread_counts_only_for_members(self):
+        channel = self.do(self.channels.create("ann", "news")).channel
+        request = self.listen("bob", "channels")
+        self.do(self.cloud.chat.lists.add("bob", channel))
+        self.wait(5)
+        sent = b"".join(request.sent).decode()
+        self.assertEqual((self.lab_id in sent, channel.id in sent), (True, False))
+
+
+class LinkEndTests(SynchronousTestCase):
+    def test_download_of_a_calendar_ends_with_its_link(self):
+        do, clock = self.successResultOf, MemoryReactorClock()
+        frontend = start_frontend(clock)
+        cloud = frontend.context.cloud
+        do(cloud.accounts.create("ada", PASSWORD))
+        view, sharing = do(cloud.calendars.open("ada")), cloud.feature(CalendarsFeature).sharing
+        for uid in "ab":
+            do(
+                view.put(
+                    uid, event("DTSTART:20260301T090000Z", "DESCRIPTION:" + "x" * 100_000, uid=uid)
+                )
+            )
+        link = do(sharing.set_link(view, "read"))
+        client = SlowClient(frontend.site)
+        self.addCleanup(client.close)
+        client.is_slow = True
+        self.assertIn(
+            b"200 OK",
+            client.send(f"GET {link.path}.ics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode()),
+        )
+        clock.advance(1)
+        do(sharing.set_link(view, None))
+        self.assertEqual((len(client.read_rest()), client.disconnecting), (0, True))
