@@ -29,9 +29,11 @@ _SHARE = 0.8
 
 
 def test_suite():
-    journeys, waiting, others = [], [], []
+    journeys, journeys_with_s3, waiting, others = [], [], [], []
     for test in filterfalse(is_disaster, every_test()):
-        if test.id().startswith("tests.journeys."):
+        if test.id().startswith("tests.journeys.test_postgres."):
+            journeys_with_s3.append(test)
+        elif test.id().startswith("tests.journeys."):
             journeys.append(test)
         else:
             (waiting if test.id().startswith(_WAITING + _WITH_S3) else others).append(test)
@@ -40,4 +42,5 @@ def test_suite():
     placed = list(enumerate(others))
     step = _SHARE * len(others) / len(waiting)
     placed += [(number * step, test) for number, test in enumerate(waiting)]
+    placed += [(len(waiting) * step, test) for test in journeys_with_s3]
     return TestSuite([*journeys, *(test for _, test in sorted(placed, key=lambda each: each[0]))])

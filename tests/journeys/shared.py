@@ -8,6 +8,7 @@ because each creates its own accounts.
 from __future__ import annotations
 
 import atexit
+import os
 import shutil
 import tempfile
 import threading
@@ -45,9 +46,10 @@ class VisitedCluster(RunningCluster):
 def _options(store):
     if store != "postgres":
         return () if store == "replicas" else WITHOUT_REPLICAS
+    bucket = s3_server.shared_server().create_bucket(f"journeys-{os.urandom(4).hex()}")
     return (
         f"--set=store.url={postgres.shared_server().create_database()}",
-        f"--set=store.blobs={s3_server.shared_server().create_bucket('cloud')}",
+        f"--set=store.blobs={bucket}",
     )
 
 
