@@ -51,7 +51,7 @@ class AuditWriter:
         self._waiting_bytes = 0
         # It is repeated unchanged, so its first entry tells whether an earlier attempt has succeeded.
         self._batch: dict[bytes, bytes] = {}
-        self._callers: set[Deferred[None]] = set()
+        self._callers: dict[Deferred[None], None] = {}  # an ordered set
         self._retry: Any = None
         self._is_writing = self._is_behind = self._is_stopped = False
 
@@ -72,8 +72,8 @@ class AuditWriter:
         """Wait until all entries are stored, an attempt has failed, or the time is over."""
         self._start()
         if self._is_writing:
-            ended: Deferred[None] = Deferred(self._callers.discard)
-            self._callers.add(ended)
+            ended: Deferred[None] = Deferred(self._callers.pop)
+            self._callers[ended] = None
             await ended.addTimeout(timeout_s, self._reactor, onTimeoutCancel=self._fall_behind)
 
     async def stop(self) -> None:
@@ -110,7 +110,7 @@ class AuditWriter:
                 self._retry = self._reactor.callLater(RETRY_S, self._start)
         finally:
             self._is_writing = False
-            callers, self._callers = self._callers, set()
+            callers, self._callers = list(self._callers), {}
             for each in callers:
                 if not each.called:
                     each.callback(None)
