@@ -114,7 +114,7 @@ class Registered(msgspec.Struct, tag="registered", frozen=True):
     heartbeat_ms: int
 
 
-class Coordinators(msgspec.Struct, tag="coordinators", frozen=True):
+class Coordinators(msgspec.Struct, tag="coordinators", frozen=True, omit_defaults=True):
     """Notification, coordinator to server: the members of the coordinator group, as id -> host:port.
 
     It is sent after the registration and after each change, so that servers find coordinators that are
