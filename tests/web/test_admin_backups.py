@@ -1,7 +1,9 @@
 """The page "Backups" and its endpoints."""
 
 import base64
+import html
 import re
+import shlex
 
 from penncloud.services.backup_plan.recovery_key import RecoveryKey
 from penncloud.services.base import base64url
@@ -20,6 +22,12 @@ class BackupPageTests(ApiCase):
         browser = self.frontend.browser()
         await browser.log_in(name)
         return browser
+
+    async def test_printed_commands_name_the_saved_target(self):
+        browser = await self.log_in()
+        sheet = await browser.post("/admin/backups", {"target": " “/mnt/Ann's backup” "})
+        commands = re.findall("<code>(penncloud .*?)</code>", html.unescape(sheet.text))
+        self.assertEqual(["/mnt/Ann's backup" in shlex.split(x) for x in commands], [True, True])
 
     async def test_key_is_shown_once_and_can_be_tested(self):
         browser = await self.log_in()

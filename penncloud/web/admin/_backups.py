@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Any, Final
 
 import msgspec
 
-from penncloud.services.backup_plan.plan import HOURS, BadPlan, Plan, is_bucket
+from penncloud.services.backup_plan.plan import HOURS, BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backup_plan.plans import NoPlan
 from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
 from penncloud.store.table import Unavailable
@@ -74,13 +75,14 @@ class BackupPages(AdminPages):
         if key is None:
             return see_other(request, "/admin/backups?done=saved")
         # Nothing may fail from here on, so the page is made of the form.
-        plan = _read_plan(form, is_paused=False)
+        plan = checked_plan(_read_plan(form, is_paused=False))
         return self._page(
             request,
             "recovery_key",
             key=key,
             plan=plan,
-            is_bucket=is_bucket(plan.target.strip().lower()),
+            quoted_target=shlex.quote(plan.target),
+            is_bucket=is_bucket(plan.target),
             domain=self._context.cluster.domain,
             now=self._context.environment.now(),
         )
