@@ -40,6 +40,11 @@ class Networks:
                 ) from None
         return cls(tuple(named), PRIVATE in words)
 
+    @property
+    def has_all(self) -> bool:
+        """Whether one of the networks has every address of IPv4 or IPv6."""
+        return any(each.prefixlen == 0 for each in self._named)
+
     def names(self, address: str) -> bool:
         """Return whether an IP address is in one of the networks, apart from `PRIVATE`."""
         found = _network(address).network_address

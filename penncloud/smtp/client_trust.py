@@ -44,7 +44,7 @@ class ClientTrust(Collector):
         yield GaugeMetricFamily(
             "penncloud_smtp_trusts_private_networks",
             "1 if no mail from private addresses is checked.",
-            int(self._networks.has_private),
+            int(self._networks.has_private or self._networks.has_all),
         )
         last = GaugeMetricFamily(
             "penncloud_smtp_private_client_seconds",

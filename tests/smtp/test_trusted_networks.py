@@ -128,3 +128,7 @@ class HiddenAddressTests(TrustCase):
         self.trust()
         self.world.offset_s += HIDDEN_WARN_S + 1
         self.assertEqual(self.findings(), [])
+
+    def test_doctor_warns_if_every_address_is_trusted(self):
+        self.trust("0.0.0.0/0")
+        self.assertEqual([each.key for each in self.findings()], ["trusted-networks"])

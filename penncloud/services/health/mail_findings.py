@@ -62,7 +62,7 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
     addresses = {each.info(_PRIVATE_CLIENT).get("address", "") for each in recent}
     clients = ", ".join(sorted(addresses - {""}))
     if any(each.highest("penncloud_smtp_trusts_private_networks") for each in reports):
-        text = "is not checked for forged senders if it comes from any private address"
+        text = "is not checked for forged senders if it comes from any private address or a trusted network"
         if clients:
             text += f", as it has from {clients}"
         advice = (
