@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any, Final, TextIO, cast
 
-# All but tabs and line ends.
-_CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f](?<!\r(?=\n))")
+# All but tabs and line ends, and the two characters that override the direction of letters.
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202d\u202e](?<!\r(?=\n))")
 
 
 def escaping(stream: TextIO) -> TextIO:

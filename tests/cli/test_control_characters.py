@@ -12,7 +12,7 @@ from penncloud.cli._main import run
 from penncloud.platform.text_log import text_log
 from tests.cli.test_accounts import CommandCase
 
-TEXT = "Zoë\x1b[2J\x9b1m\x07\x08\x7f!"
+TEXT = "Zoë\x1b[2J\x9b1m\x07\x08\x7f\u202e!"
 
 
 class Terminal(io.StringIO):
@@ -28,6 +28,7 @@ class ControlCharacterTests(CommandCase):
 
     def check_plain(self, output):
         self.assertIn("zoë", output.lower())
+        self.assertNotIn("\u202e", output)
         self.assertEqual({each for each in output if unicodedata.category(each) == "Cc"}, {"\n"})
 
     def test_a_topic_is_plain_text_and_exact_in_json(self):
