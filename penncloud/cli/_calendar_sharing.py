@@ -92,12 +92,16 @@ def with_calendar(
 
 def _shares(arguments: argparse.Namespace) -> int:
     async def show(feature: CalendarsFeature, view: CalendarView) -> None:
-        shares, link = await feature.sharing.shares(view), feature.sharing.link(view)
+        shares, link = await feature.sharing.shares(view), await feature.sharing.link(view)
         if arguments.json:
             print(format_json(shares=shares, link=link))
         else:
-            rows = [(x.name, "group" if x.is_group else "user", x.right) for x in shares]
-            rows += [(link.path, "link", link.right)] if link else []
+            rows: list[tuple[str, ...]] = [
+                (x.name, "group" if x.is_group else "user", x.right) for x in shares
+            ]
+            if link:
+                note = " (suspended)" if link.state == "suspended" else ""
+                rows.append((link.path, "link", link.right + note))
             print(format_table(("RECIPIENT", "KIND", "RIGHT"), rows))
 
     return with_calendar(arguments, "list shares of calendar", show)

@@ -37,6 +37,14 @@ class CalendarSharingTests(CommandCase):
         shown = json.loads(self.calendar("shares", "lab", "default", "--json"))
         self.assertEqual(shown, {"shares": [], "link": None})
 
+    def test_the_link_of_a_disabled_user_is_listed_as_suspended(self):
+        self.calendar("link", "ada", "default", "--right", "read")
+        for state in ("active", "suspended"):
+            shown = json.loads(self.calendar("shares", "ada", "default", "--json"))
+            self.assertEqual(shown["link"]["state"], state)
+            self.run_command("user", "disable", "ada")
+        self.assertIn("read (suspended)", self.calendar("shares", "ada", "default"))
+
     def test_subscription_waits_for_a_frontend(self):
         self.calendar("subscribe", "ada", "webcal://localhost/a.ics", "--title", "Holidays")
         self.assertRaises(BadSubscription, self.calendar, "subscribe", "ada", "localhost/a.ics")

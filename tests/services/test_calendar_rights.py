@@ -82,7 +82,7 @@ class EditorTests(SharingCase):
         await self.create_lab()
         with self.assertRaises(NotAllowed):
             await self.sharing.set_link(await self.calendars.open("bob", LABS), "read")
-        self.assertIsNone(self.sharing.link(await self.calendars.open("ada", LABS)))
+        self.assertIsNone(await self.sharing.link(await self.calendars.open("ada", LABS)))
 
     async def test_cannot_bring_in_a_private_event(self):
         view = await self.share("write")

@@ -60,6 +60,7 @@ class PublicLink(msgspec.Struct, frozen=True):
 
     path: str
     right: LinkRight
+    state: Literal["active", "suspended"]
 
 
 @frozen
@@ -124,13 +125,14 @@ class CalendarSharing:
                 if grant.grantee == user and grant.maker in (user, ""):
                     await grants.revoke(FEATURE, group_name, grant.item, user)
 
-    def link(self, view: CalendarView) -> PublicLink | None:
+    async def link(self, view: CalendarView) -> PublicLink | None:
         require_managing(view)
         properties = view.collection.properties
         if LINK not in properties:
             return None
         right: LinkRight = "read" if properties.get(_LINK_RIGHT) == "read" else "busy"
-        return PublicLink(f"{LINK_PATH}{view.owner}/{properties[LINK]}", right)
+        path = f"{LINK_PATH}{view.owner}/{properties[LINK]}"
+        return PublicLink(path, right, "suspended" if await self.is_suspended(view) else "active")
 
     @retry_on_conflict
     async def set_link(self, view: CalendarView, right: LinkRight | None) -> PublicLink | None:
@@ -162,7 +164,7 @@ class CalendarSharing:
         view.collection = await collections.update(old, properties=properties)
         if right is None:
             await table.delete(LINK_INDEX, column)
-        return self.link(view)
+        return await self.link(view)
 
     async def open_link(self, owner: str, secret: str) -> CalendarView:
         """Return a calendar as the visitors of its link see it. Raises NoSuchCollection."""

@@ -83,7 +83,7 @@ async def unshare_calendar(call: Call, calendar: Name, name: Name) -> None:
 async def get_calendar_link(call: Call, calendar: Name) -> PublicLink:
     """Get the public link of a calendar."""
     view = await call.cloud.calendars.open(call.user, calendar)
-    if (link := call.cloud.feature(CalendarsFeature).sharing.link(view)) is None:
+    if (link := await call.cloud.feature(CalendarsFeature).sharing.link(view)) is None:
         raise NoSuchLink(f"“{view.title}” has no public link")
     return link
 
@@ -123,8 +123,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             url=_url(view),
             shares=shares,
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
-            link=sharing.link(view),
-            is_suspended=await sharing.is_suspended(view),
+            link=await sharing.link(view),
             entered=request.form(),
         )
 
