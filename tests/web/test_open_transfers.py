@@ -1,5 +1,6 @@
 """Downloads and uploads end with their right. Each is also shown to go on while the right lasts."""
 
+import contextlib
 import hashlib
 import random
 
@@ -7,13 +8,18 @@ from msgspec.structs import replace
 from twisted.internet.testing import MemoryReactorClock
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.view import SEPARATOR
 from penncloud.services.files.entries import ROOT
+from penncloud.services.identity.accounts import user_row
 from penncloud.services.identity.collections import DEFAULT
 from penncloud.services.identity.sessions import csrf_token
+from penncloud.store.table import Unavailable
 from tests.harness.chat import attach
 from tests.harness.slow_client import SlowClient
 from tests.imap.world import HELLO
+from tests.services.unreliable_table import UnreliableTable
 from tests.web.api.case import PASSWORD, basic
 from tests.web.frontend import start_frontend
 
@@ -32,7 +38,8 @@ class TransferTests(SynchronousTestCase):
 
     def setUp(self):
         self.do, self.clock = self.successResultOf, MemoryReactorClock()
-        self.frontend = start_frontend(self.clock)
+        self.table = UnreliableTable()
+        self.frontend = start_frontend(self.clock, table=self.table)
         self.cloud = cloud = self.frontend.context.cloud
         self.do(cloud.accounts.create("ann", PASSWORD))
         self.session = self.do(
@@ -198,3 +205,67 @@ class TransferTests(SynchronousTestCase):
             self.assertLess(self.upload(request, self.app, body), 300, request)
             self.assertEqual(self.upload(request, self.app, body, self.leave()), refusal, request)
             self.do(self.cloud.groups.add("lab", "bob"))
+
+    def test_download_waits_only_a_second_for_a_check(self):
+        client, _ = self.begin("GET /files/data/big", self.browser, is_slow=True)
+        self.clock.advance(1)
+        self.table.hold = lambda row: row == user_row("ann")
+        self.assertFalse(client.read_rest())
+        self.clock.advance(1)
+        self.assertTrue(client.read_rest().endswith(CONTENT[-100:]))
+
+    def test_upload_waits_only_once_during_an_outage(self):
+        headers = {"Content-Length": str(len(SMALL))} | self.app
+        client, _ = self.begin("PUT /dav/data/new", headers)
+        client.send(SMALL[:-2000])
+        self.table.hold = lambda row: row == user_row("bob") and not self.table.held
+        self.clock.advance(1)
+        client.send(SMALL[-2000:-1000])
+        self.clock.advance(15)
+        self.table.held.pop().errback(Unavailable("no answer"))
+        self.clock.advance(1)
+        self.assertEqual(client.send(SMALL[-1000:])[:12], b"HTTP/1.1 201")
+        self.assertEqual(len(self.table.held), 1)
+
+    def test_zip_checks_only_the_share_that_it_sends(self):
+        for number in range(30):
+            folder = self.do(self.home.create_folder(ROOT, f"f{number}"))
+            self.do(self.shares.share(folder, "bob", can_edit=False))
+        client, _ = self.begin(f"GET /file/zip?folder={ROOT}", self.browser, is_slow=True)
+        rows = []
+        self.table.hold = rows.append
+        self.clock.advance(1)
+        self.assertTrue(client.read_rest())
+        self.assertLess(rows.count(user_row("ann")), 5)
+
+    def test_upload_outlasts_the_failed_logins_of_strangers(self):
+        async def change():
+            for number in range(30):
+                with contextlib.suppress(TooManyAttempts):
+                    await self.cloud.authenticator.log_in("bob", "wrong", f"192.0.2.{number}")
+            await self.cloud.accounts.set_quota("bob", 10**10)
+
+        self.assertEqual(self.upload("PUT /dav/new", self.app, SMALL, change()), 201)
+
+    def test_report_and_export_end_when_a_share_is_lowered_or_ends(self):
+        sharing, key = self.cloud.feature(CalendarsFeature).sharing, f"ann{SEPARATOR}{DEFAULT}"
+        for number in range(15):
+            event = EVENT.replace(b"UID:a", b"UID:%d" % number)
+            self.upload(
+                f"PUT /calendars/ann/{DEFAULT}/{number}.ics", {"Authorization": basic("ann")}, event
+            )
+        view = self.do(self.cloud.calendars.open("ann"))
+        body = (
+            b'<calendar-query xmlns:d="DAV:" xmlns="urn:ietf:params:xml:ns:caldav"><d:prop>'
+            b'<calendar-data/></d:prop><filter><comp-filter name="VCALENDAR"/></filter></calendar-query>'
+        )
+        headers = self.app | {"Depth": "1", "Content-Length": str(len(body))}
+        for right in ("read", "busy", None):
+            self.do(sharing.share(view, ["lab"], "write"))
+            export, _ = self.begin(f"GET /calendar/{key}/export", self.browser, is_slow=True)
+            report, _ = self.begin(f"REPORT /calendars/bob/{key}/", headers, is_slow=True)
+            self.assertEqual(report.send(body)[:12], b"HTTP/1.1 207")
+            self.do(sharing.share(view, ["lab"], right) if right else self.leave())
+            self.clock.advance(1)
+            for client in (report, export):
+                self.assertEqual(bool(client.read_rest()), right == "read", right)

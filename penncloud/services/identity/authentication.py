@@ -71,7 +71,7 @@ _T = TypeVar("_T")
 
 @frozen
 class ConnectionLogin:
-    """What the login of a program rests on. `account` and `revoked` are as they were then."""
+    """A program's credentials, with `account` and `revoked` as they were at its login."""
 
     account: Account = field(repr=False)
     app_password: str = field(repr=False)  # "" for the password of the account
@@ -221,16 +221,21 @@ class Authenticator:
 
     async def is_still_valid(self, login: ConnectionLogin, address: str) -> bool:
         """Return whether a connection may go on. This hashes no password, and counts no failed attempt."""
+        return await self.account_if_valid(login, address) is not None
+
+    async def account_if_valid(self, login: ConnectionLogin, address: str) -> Account | None:
+        """Return the present state of the account if the login `is_still_valid`."""
         account, has_app_password, revoked = await self.app_passwords.verify(
             login.name, login.app_password, address
         )
         if account is None or account.disabled or account.has_lapsed(self._now()):
-            return False
+            return None
         if revoked != login.revoked:
-            return False
+            return None
         if login.app_password:
-            return has_app_password
-        return not account.two_factor and account.password_hash == login.account.password_hash
+            return account if has_app_password else None
+        is_same = account.password_hash == login.account.password_hash
+        return account if is_same and not account.two_factor else None
 
     async def _is_password_of(self, account: Account, password: str, address: str) -> bool:
         """Return whether a program may log in with this as the account's password."""

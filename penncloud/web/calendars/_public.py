@@ -14,6 +14,7 @@ from penncloud.services.calendars.times import instant, zone_of
 from penncloud.services.calendars.view import CalendarView, Shown
 from penncloud.services.identity.collections import NoSuchCollection
 from penncloud.services.identity.profiles import find_zone
+from penncloud.web.calendars._transfer import hold_view
 from penncloud.web.core.application import Application
 from penncloud.web.core.conditions import has_etag
 from penncloud.web.core.context import WebContext
@@ -43,7 +44,7 @@ def mount_public(app: Application, context: WebContext) -> None:
         view = await sharing.open_link(owner, name.removesuffix(".ics"))
         request.setHeader("x-robots-tag", "noindex")
         if name.endswith(".ics"):
-            request.rights.hold(partial(sharing.open_link, owner, name.removesuffix(".ics")))
+            hold_view(request, view, partial(sharing.open_link, owner, name.removesuffix(".ics")))
             return await _send_feed(request, view)
         zone = find_zone((await cloud.people.get(owner)).time_zone)
         first = _month(request, datetime.fromtimestamp(cloud.environment.now(), zone or UTC).date())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from functools import partial
 from urllib.parse import quote
 
@@ -9,7 +10,7 @@ from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
 from penncloud.services.calendars.leaving import as_file, file_name
-from penncloud.services.calendars.view import NotAllowed
+from penncloud.services.calendars.view import Access, CalendarView, NotAllowed
 from penncloud.services.identity.collections import NoSuchCollection
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import FORM_BYTES, Application
@@ -62,9 +63,21 @@ class TransferPages(Pages):
         )
 
 
+def hold_view(
+    request: WebRequest, view: CalendarView, reopen: Callable[[], Awaitable[CalendarView]]
+) -> None:
+    """End a download when the calendar cannot be opened again, or would show less."""
+
+    async def confirm() -> None:
+        if (await reopen()).access < min(view.access, Access.READ):
+            raise NotAllowed("only busy times are shared")
+
+    request.rights.hold(confirm)
+
+
 async def send_calendar(request: WebRequest, calendars: Calendars, key: str) -> None:
     view = await calendars.open(request.login.name, key)
-    request.rights.hold(partial(calendars.open, request.login.name, key))
+    hold_view(request, view, partial(calendars.open, request.login.name, key))
     request.setHeader("content-type", "text/calendar; charset=utf-8")
     name = quote(file_name(view), safe="")
     request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")

@@ -253,21 +253,23 @@ class Application(Klein):
         challenge = {"www-authenticate": 'Basic realm="PennCloud", charset="UTF-8"'}
         if request.basic_credentials is None:
             raise WebError(401, "Please log in with your username and an app password.", challenge)
+        authenticator = self._context.cloud.authenticator
+        # A transfer does not log in again, because the failed attempts of strangers could end it.
+        if earlier := request.password_login:
+            account = await authenticator.account_if_valid(earlier, request.client_address)
+            if account is None:
+                raise WebError(401, "Please log in again.", challenge)
+            return account
         login, password = request.basic_credentials
         name = self._context.cloud.mail.delivery.user_name(login)
         try:
-            found = await self._context.cloud.authenticator.log_in_program(
-                name, password, request.client_address
-            )
+            found = await authenticator.log_in_program(name, password, request.client_address)
         except TooManyAttempts as error:
             retry = {"retry-after": str(math.ceil(error.wait_s))}
             raise WebError(429, "Too many failed attempts.", retry) from error
         if found is None:
             raise WebError(401, "Incorrect username or password.", challenge)
-        # The account's password outlasts a revocation, but the transfers that it has begun do not.
-        if request.revoked_at_login not in (None, found.revoked):
-            raise WebError(401, "Please log in again.", challenge)
-        request.revoked_at_login = found.revoked
+        request.password_login = found
         return found.account
 
     async def _find_session(self, request: WebRequest) -> None:

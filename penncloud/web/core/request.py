@@ -34,6 +34,7 @@ from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
+from penncloud.services.identity.authentication import ConnectionLogin
 from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
 from penncloud.web.core.errors import ClientGone, WebError
@@ -80,8 +81,7 @@ class WebRequest(Request):
         self.environment: Environment = cast(Any, channel.site).environment
         self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
         self.rights = HeldRights(self._clock)
-        # `ConnectionLogin.revoked` when the request's password was first checked.
-        self.revoked_at_login: bytes | None = None
+        self.password_login: ConnectionLogin | None = None
         # The body of an ordinary route.
         self.data = b""
         self.visitor_token = ""

@@ -64,14 +64,9 @@ async def send_zip(
     """Send a zip file with files and folders. Raises FilesError or WebError before the response begins."""
     pace = Pace(request.environment)
     kept: list[tuple[str, Entry]] = []
-    shares: set[str] = set()
     async for each in _find_members(home, selected, pace):
-        shares.add(share_of(each[1]))
         if len(kept) <= _KEPT_MEMBERS:
             kept.append(each)
-    if isinstance(home, Home):
-        for shared in shares - {""}:
-            request.rights.hold(partial(home.confirm_share, shared))
 
     async def members() -> AsyncIterator[Member]:
         if len(kept) <= _KEPT_MEMBERS:
@@ -83,6 +78,8 @@ async def send_zip(
             small = await home.blobs.read_inline([entry.blob for _, entry in batch])
             for path, entry in batch:
                 await pace.step()
+                if isinstance(home, Home) and not entry.is_folder and (shared := share_of(entry)):
+                    await request.rights.hold_part(shared, partial(home.confirm_share, shared))
                 content: AsyncIterator[bytes] | None = None
                 if entry.blob in small:
                     content = _one_piece(small[entry.blob])

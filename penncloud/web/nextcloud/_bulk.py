@@ -60,8 +60,8 @@ class _Refused(PennCloudError):
     """A file is damaged, its condition is false, or the user may store no more."""
 
 
-# These concern one file. The others end the request.
 _LOCKED_OUT: Final = "the password is no longer valid, or the account has been disabled"
+# These concern one file. The others end the request.
 _FILE_ERRORS: Final = (FilesError, Locked, QuotaExceeded, UploadExpired, _Refused)
 
 
@@ -150,7 +150,6 @@ class _BulkUpload:
             try:
                 return await self._log_in()
             except WebError:
-                # Further attempts would count as guesses of the password.
                 self._is_locked_out = True
         return None
 

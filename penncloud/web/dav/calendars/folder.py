@@ -12,7 +12,7 @@ from penncloud.platform.long_work import chunks
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.objects import KINDS, CalendarObject
 from penncloud.services.calendars.time_index import candidates
-from penncloud.services.calendars.view import COLOR, COMPONENTS, ORDER, CalendarView, Item
+from penncloud.services.calendars.view import COLOR, COMPONENTS, ORDER, Access, CalendarView, Item
 from penncloud.services.identity.collections import Changes
 from penncloud.web.dav.core.xml import PropertyChange, stored_element
 from penncloud.web.dav.homes.names import CAL
@@ -37,6 +37,7 @@ class CalendarFolder(Folder):
         self.properties = {
             name: xml for name, xml in view.properties.items() if name.startswith("{")
         }
+        self.shows_details = view.access >= Access.READ
         self.may_write = view.can_write
         self.may_configure = True  # For the calendar of somebody else, the settings are personal.
         self.schedules = True

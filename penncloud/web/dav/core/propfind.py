@@ -43,6 +43,7 @@ class Listing:
                     except call.tree.not_found:
                         continue  # The share has just ended.
                 resource.locks = locks[resource.share]
+            await call.tree.hold_right(resource)
             await self.stream.add(self._responses.response(resource))
 
 

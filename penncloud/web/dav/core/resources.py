@@ -118,6 +118,10 @@ class ResourceTree(ABC, Generic[R]):
         """Read what the live properties with these names need. Return the resources that still exist."""
         return resources
 
+    async def hold_right(self, resource: R) -> None:
+        """Hold the right to a resource that is listed next, unless `members` checks it for each page."""
+        return
+
     def add_headers(self, resource: R) -> None:
         """Set the headers that describe a resource which is read or was created."""
         self.request.setHeader("etag", f'"{resource.etag}"')

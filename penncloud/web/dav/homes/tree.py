@@ -74,6 +74,7 @@ class Folder(ABC):
     properties: Mapping[str, str]  # the dead ones
     may_write: bool  # its objects
     may_configure: bool  # its properties
+    shows_details: bool = True  # not only busy times
     resource_type: str  # the element beside `collection`
     privileges: Sequence[str] = ()  # besides those to read and write
 
@@ -224,6 +225,16 @@ class Home(ResourceTree[Node[F]]):
         if self.usage is None and not names.isdisjoint(QUOTA):
             self.usage = await self.cloud.quotas.usage(self.user)
         return resources
+
+    async def hold_right(self, resource: Node[F]) -> None:
+        folder = resource.folder
+        if folder and folder.owner != self.user and not resource.is_collection:
+            await self.request.rights.hold_part(folder.key, partial(self._confirm_readable, folder))
+
+    async def _confirm_readable(self, opened: F) -> None:
+        present = await self.folder(opened.key)
+        if opened.shows_details and not present.shows_details:
+            raise NoSuchCollection("only busy times are shared")
 
     def add_headers(self, resource: Node[F]) -> None:
         # RFC 4791, 5.3.4: without an ETag, the client reads the object again.
