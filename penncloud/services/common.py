@@ -83,6 +83,8 @@ class Common:
             environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
         )
         self.ways_in = WaysIn(
+            table,
+            self.jobs,
             environment,
             self.notifications,
             self.accounts,
@@ -142,6 +144,7 @@ class Common:
                 self.grants,
                 self.people,
                 self.revocations,
+                self.ways_in,
                 cluster.domains,
             ),
         ]

@@ -8,6 +8,8 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.view import LINK, Access
 from penncloud.services.files.entries import NoSuchEntry
 from penncloud.services.files.links import NoSuchLink, open_link
+from penncloud.services.files.sharing import id_of_share
+from penncloud.services.identity.accounts import ProviderLink
 from penncloud.services.identity.collections import NoSuchCollection
 from penncloud.services.identity.own_groups import OwnGroups
 from tests.services.leaving_world import PASSWORD, LeavingWorld
@@ -141,6 +143,21 @@ class CalendarTests(LabCase):
                 [x.name for x in self.do(self.sharing.shares(self.view("bob")))], ["club"]
             )
 
+    def test_a_share_that_another_manager_changes_gives_its_maker_nothing(self):
+        self.do(self.sharing.share(self.view(), ["club"], "write"))
+        self.remove()
+        for right in ("write", "read", "busy", "write"):
+            self.do(self.sharing.share(self.view("bob"), ["club"], right))
+            self.assertIsNone(self.access(), right)
+            self.assertIsNotNone(self.access("gus"), right)
+
+    def test_a_link_outlasts_its_makers_access_from_a_provider(self):
+        secret = self.link()
+        self.do(
+            self.cloud.accounts.set_link("ada", ProviderLink("https://id.example", "1", ends=1))
+        )
+        self.assertTrue(self.works(secret))
+
     def test_a_share_by_another_manager_or_by_a_command_stays(self):
         for maker in ("bob", "lab"):
             self.reset()
@@ -236,6 +253,11 @@ class FolderTests(LabCase):
         self.do(self.groups.add("club", "ada"))
         self.assertEqual(self.names()[0], [])
         self.assertRaises(NoSuchEntry, self.find, "ada", "lab", "Plans")
+        self.share("bob", "lab", "Plans")
+        self.assertEqual(self.names()[0], [])
+        self.do(
+            self.sharing.delete_share("bob", id_of_share(self.find("bob", "lab", "Plans"), "club"))
+        )
         self.share("bob", "lab", "Plans")
         self.assertEqual(self.names()[0], ["Plans"])
 

@@ -83,6 +83,11 @@ class LargeMeetingTests(InvitationCase):
             await self.invite(guests(MANY), uid=f"meeting{number}")
         self.assertEqual(await self.mails(), MANY)
 
+    async def test_request_delivers_only_one_change_of_a_full_backlog(self):
+        for number in range(MAX_WAITING_CHANGES + 1):
+            await self.invite(guests(MANY), f"LOCATION:{number}")
+        self.assertEqual(await self.mails(), MANY)
+
     async def test_job_cancels_the_meetings_of_a_deleted_calendar(self):
         view = await self.cloud.calendars.create("ada", "Talks")
         await self.invite(guests(MANY), key=view.key)

@@ -172,6 +172,14 @@ class RevocationTests(RevocationCase):
         await self.use_link(await self.reset_link(), revoke="1")
         self.assertEqual(await self.ways_in(), set())
 
+    async def test_only_the_welcome_link_keeps_a_prepared_link_to_a_provider(self):
+        await self.cloud.accounts.create_invited("new", "")
+        await self.cloud.oidc_links.link("admin", "new", "https://id.example", "7", 30)
+        for is_linked in (True, False):
+            await self.use_link(await self.reset_link("new"))
+            account = await self.cloud.accounts.get("new")
+            self.assertEqual((account.has_password, account.is_linked), (True, is_linked))
+
     async def test_recovery_address_that_got_the_link_stays(self):
         await self.intrude()
         token = await self.cloud.accounts.create_reset_token("ada", sent_to="eve@example.net")

@@ -94,9 +94,14 @@ class CalendarSharing:
         given, ended = reversed(items) if right == "busy" else items
         for name in names:
             await common.grants.give(
-                FEATURE, view.owner, given, name, can_edit=right == "write", maker=view.user
+                FEATURE,
+                view.owner,
+                given,
+                name,
+                can_edit=right == "write",
+                maker=view.user,
+                replaces=ended,
             )
-            await common.grants.revoke(FEATURE, view.owner, ended, name)
             if name not in known:
                 await self._notify(view, name, right)
 
@@ -122,7 +127,7 @@ class CalendarSharing:
         grants, group = self._common.grants, await find_group(self._common.table, group_name)
         if group is not None and user in group.former_managers:
             for grant in await grants.given(FEATURE, group_name):
-                if grant.grantee == user and grant.maker in (user, ""):
+                if grant.grantee == user and grant.makers & {user, ""}:
                     await grants.revoke(FEATURE, group_name, grant.item, user)
 
     async def link(self, view: CalendarView) -> PublicLink | None:

@@ -60,7 +60,7 @@ async def follow_member(trees: Trees, group: str, user: str, *, is_member: bool)
             await unmount(own, folder_id)
         await shares.mount_for_member(folder_id, user)
     else:
-        made = {each.item for each in await trees.grants.given(FILES, group) if each.maker == user}
+        made = {each.item for each in await trees.grants.given(FILES, group) if user in each.makers}
         for entry_id in sorted({folder_id, *made}):
             await shares.unmount_if_ended(entry_id, user)
 

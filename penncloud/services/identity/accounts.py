@@ -108,7 +108,7 @@ class ResetLink(msgspec.Struct, frozen=True, omit_defaults=True):
 
 @frozen
 class Revocation:
-    """What a revocation ends. Unless it `is_complete`, forwarding and the recovery address stay."""
+    """The extent of a revocation. Unless it `is_complete`, forwarding and the recovery address stay."""
 
     is_complete: bool = True
     is_by_administrator: bool = False
@@ -121,7 +121,9 @@ class Revocation:
         Otherwise users could keep their access after they have left the organisation.
         """
         link = account.link
-        if link is not None:
+        # Only an administrator can have linked an invited account, so its welcome link keeps that.
+        is_welcome = account.password_hash == _INVITED and not self.is_complete
+        if link is not None and not is_welcome:
             link = ProviderLink(
                 link.issuer,
                 "",
@@ -665,9 +667,8 @@ class Accounts:
         account = await self._changeable(name)
         if version not in (None, account.version):
             raise AccountChanged("The account has been changed in the meantime. Please try again.")
-        changed = msgspec.structs.replace(account, **changes)
-        if revocation:
-            changed = revocation.applied_to(changed)
+        kept = revocation.applied_to(account) if revocation else account
+        changed = msgspec.structs.replace(kept, **changes)
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
         if reset_token:
             operations.append((await self.check_reset_token(name, reset_token))[1])

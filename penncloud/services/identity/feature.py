@@ -41,6 +41,7 @@ from penncloud.services.identity.revocation import (
     FINISH_REVOCATION,
     Revocations,
 )
+from penncloud.services.identity.ways_in import ANNOUNCE, WaysIn
 from penncloud.store.table import Table
 
 
@@ -63,6 +64,7 @@ class IdentityFeature(Feature):
                 "reset": "JSON: a link for choosing a new password, and who has created it",
                 "revoked": "a random text that changes at each revocation",
                 "revoking": "exists during a revocation; `true` if that also ends forwarding",
+                "unannounced/KEY": "JSON: a notification about a new way in, which a job has to add",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
                 "app/HASH": "JSON: an app password, by its SHA-256",
                 "token/ID": "JSON: a token for the JSON API, with its SHA-256 and its scopes",
@@ -103,12 +105,14 @@ class IdentityFeature(Feature):
     _grants: Grants
     _people: People
     _revocations: Revocations
+    _ways_in: WaysIn
     _domains: Sequence[str]
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
             FOLLOW_MEMBERS: self._groups.follow,
             FOLLOW_PROFILE: self._people.follow,
+            ANNOUNCE: self._ways_in.announce_postponed,
             FINISH_REVOCATION: self._revocations.finish,
             END_ADMINISTRATION: self._revocations.end_administration,
         }

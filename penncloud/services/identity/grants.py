@@ -7,8 +7,8 @@ A grant is one cell of its owner, so one mutation revokes it. A group is written
 one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
 find the grant. It is written first. Version 0.3, which grants only to users, writes none.
 
-A grant gives nothing to the member who has made it for a group, not even through another group. Otherwise,
-that member would keep access after leaving. For everybody else it stays.
+A grant gives nothing to a member who has made or saved it for a group, not even through another group.
+Otherwise, that member would keep access after leaving. For everybody else it stays.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ GRANT_ROWS: Final = RowKind(
     "grants/{owner}",
     "The rights that an owner has given, and an index of those that it has received.",
     {
-        "to/FEATURE/ITEM/GRANTEE": "JSON: the right of a user, or of a group as `@NAME`, and its maker",
+        "to/FEATURE/ITEM/GRANTEE": "JSON: the right of a user, or of a group as `@NAME`, and its makers",
         "from/FEATURE/OWNER/ITEM": "empty; OWNER may have given a right to ITEM",
     },
 )
@@ -79,7 +79,7 @@ async def has_lost_right(table: Table, group: Group | None, user: str, made_s: f
 
 
 class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The right of a user or group to an item. Only `created`, `can_edit` and `maker` are stored."""
+    """The right of a user or group to an item. Only `created`, `can_edit` and the makers are stored."""
 
     created: float  # Unix seconds
     can_edit: bool = False
@@ -88,6 +88,11 @@ class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
     grantee: str = ""
     is_group: bool = False
     maker: str = ""  # a member of the owner, or the owner; version 0.4 stores none
+    earlier_makers: tuple[str, ...] = ()  # have saved it before `maker`
+
+    @property
+    def makers(self) -> set[str]:
+        return {self.maker, *self.earlier_makers}
 
     @property
     def right(self) -> Right:
@@ -185,7 +190,7 @@ class Grants:
             right = Right.OWN if owner == user else member_right(joined.get(owner), user)
             rights |= {(owner, item): right for item in items[owner]}
         for grant in grants:
-            if grant.maker != user and (not grant.is_group or grant.grantee in joined):
+            if user not in grant.makers and (not grant.is_group or grant.grantee in joined):
                 key = grant.owner, grant.item
                 rights[key] = max(rights[key], grant.right)
         off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
@@ -196,14 +201,14 @@ class Grants:
     ) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""
         own = await self._find(feature, owner, item, user)
-        void_makers = (user, "") if needs_maker else (user,)
-        best = Right.NONE if own is None or own.maker in void_makers else own.right
+        void_makers = {user, ""} if needs_maker else {user}
+        best = Right.NONE if own is None or own.makers & void_makers else own.right
         if best < Right.EDIT:
             grants = await self._scan(feature, owner, f"{item}/{_GROUP}")
             better = [each for each in grants if each.item == item and each.right > best]
             members = await gather(group_members(self._table, each.grantee) for each in better)
             for grant, users in zip(better, members, strict=True):
-                if user in users and grant.maker != user:
+                if user in users and user not in grant.makers:
                     best = max(best, grant.right)
         return best
 
@@ -228,19 +233,36 @@ class Grants:
         return {GROUPS, *rows, *map(GRANT_ROWS.row, names)}
 
     async def give(
-        self, feature: str, owner: str, item: str, grantee: str, *, can_edit: bool, maker: str = ""
+        self,
+        feature: str,
+        owner: str,
+        item: str,
+        grantee: str,
+        *,
+        can_edit: bool,
+        maker: str = "",
+        replaces: str = "",
     ) -> bool:
-        """Give a user or group a right, or change it. Return whether the grant is new. Raises CannotGrant."""
+        """Give a user or group a right, or change it. Return whether the grant is new. Raises CannotGrant.
+
+        `replaces` is another item, whose grant ends and passes on its makers.
+        """
         if grantee == owner:
             raise CannotGrant("the owner has all rights")
         is_group = not await self._accounts.exists(grantee)
         if is_group and await find_group(self._table, grantee) is None:
             raise CannotGrant(f"there is no user or group “{grantee[:100]}”")
         grant = Grant(self._environment.now(), can_edit, owner, item, grantee, is_group, maker)
-        is_new = await self._find(feature, owner, item, _stored_name(grant)) is None
+        items = [item, replaces] if replaces else [item]
+        old = await gather(self._find(feature, owner, each, _stored_name(grant)) for each in items)
+        earlier = {name for each in old if each for name in each.makers} - {maker}
+        grant = msgspec.structs.replace(grant, earlier_makers=tuple(sorted(earlier)))
+        is_new = old[0] is None
         if is_new and len(await self.given(feature, owner)) >= MAX_GRANTS:
             raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
         await self._put(feature, grant)
+        if replaces:
+            await self.revoke(feature, owner, replaces, grantee)
         return is_new
 
     async def revoke(self, feature: str, owner: str, item: str, grantee: str) -> None:
@@ -256,13 +278,11 @@ class Grants:
         """Copy the grants of an owner to the heir. `items` maps the owner's items to those of the heir."""
         group = await find_group(self._table, owner)
         for grant in await self.given(feature, owner):
-            if grant.item in items and grant.grantee not in (heir, grant.maker):
-                is_former = (
-                    grant.maker not in ("", owner) and member_right(group, grant.maker) < Right.EDIT
-                )
-                maker = grant.maker if is_former else heir
+            if grant.item in items and grant.grantee not in (heir, *grant.makers):
+                members = sorted(grant.makers - {"", owner})
+                former = tuple(x for x in members if member_right(group, x) < Right.EDIT)
                 copy = msgspec.structs.replace(
-                    grant, owner=heir, item=items[grant.item], maker=maker
+                    grant, owner=heir, item=items[grant.item], maker=heir, earlier_makers=former
                 )
                 await self._put(feature, copy)
 
@@ -340,7 +360,14 @@ class Grants:
         await self._table.put(
             row,
             column,
-            msgspec.json.encode(Grant(grant.created, grant.can_edit, maker=grant.maker)),
+            msgspec.json.encode(
+                Grant(
+                    grant.created,
+                    grant.can_edit,
+                    maker=grant.maker,
+                    earlier_makers=grant.earlier_makers,
+                )
+            ),
         )
 
     def _cell(self, feature: str, owner: str, key: str) -> tuple[bytes, bytes]:
@@ -363,6 +390,6 @@ def _grant(owner: str, key: str, value: bytes) -> Grant:
     item, _, name = key.rpartition("/")
     stored = msgspec.json.decode(value, type=Grant)
     grantee = name.removeprefix(_GROUP)
-    return Grant(
-        stored.created, stored.can_edit, owner, item, grantee, grantee != name, stored.maker
+    return msgspec.structs.replace(
+        stored, owner=owner, item=item, grantee=grantee, is_group=grantee != name
     )

@@ -137,9 +137,10 @@ class Revocations:
         new = await self._accounts.reset_password(
             name, token, password, client=client, revokes=revokes
         )
+        is_welcome = old.is_invited or new.is_linked
         # The link is used up, so the request cannot be repeated. The job does the rest.
         with suppress(Unavailable):
-            await (self.finish(name) if old.is_invited else self._complete(name, old, new, ended))
+            await (self.finish(name) if is_welcome else self._complete(name, old, new, ended))
         return new
 
     async def finish(self, name: str) -> None:
@@ -149,6 +150,7 @@ class Revocations:
         if account is not None and account.disabled:
             for feature in self._features:
                 await feature.account_disabled(name)
+        await self._ways_in.announce_postponed(name)
 
     async def end_administration(self, name: str) -> None:
         """Run the job `END_ADMINISTRATION`."""
@@ -164,7 +166,8 @@ class Revocations:
             await self.end_administration(name)
 
     async def follow_disabling(self, account: Account) -> None:
-        """Tell the features that an account has been disabled."""
+        """Tell the features that an account has been disabled. The job retries."""
+        await self._jobs.expect_change(FINISH_REVOCATION, account.name)
         if account.is_admin:
             await self.follow_lost_role(account.name)
         for feature in self._features:

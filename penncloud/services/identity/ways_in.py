@@ -4,22 +4,34 @@ from __future__ import annotations
 
 from typing import Final
 
+import msgspec
 from attrs import frozen
+from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.services.base.jobs import MARGIN_S, JobKind, Jobs
 from penncloud.services.base.notifications import (
     UNALERTED,
     Notification,
     Notifications,
     Source,
 )
-from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.accounts import Account, Accounts, user_row
 from penncloud.services.identity.app_passwords import AppPasswords
 from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.requesters import Requester
 from penncloud.services.identity.sessions import Session
 from penncloud.services.identity.two_factor import TwoFactor
+from penncloud.store.table import PutCell, StorageFailed, Table, Unavailable, prefix_stop, scan_all
 
+ANNOUNCE: Final = JobKind(
+    "announcement",
+    "Tells a user of the ways in that were added while notifications were unavailable.",
+    delay_s=2 * MARGIN_S,
+)
+_UNANNOUNCED: Final = b"unannounced/"
+_MAX_UNANNOUNCED: Final = 100
+_log: Final = Logger()
 _FACTORS_PAGE: Final = "/account/two-factor"
 
 
@@ -39,6 +51,8 @@ def announcement_prefix(place: str) -> str:
 class WaysIn:
     """Methods raise Unavailable, AccessChanged, and the errors of the service that stores the thing."""
 
+    _table: Table
+    _jobs: Jobs
     _environment: Environment
     _notifications: Notifications
     _accounts: Accounts
@@ -56,12 +70,42 @@ class WaysIn:
         place: str = "account",
         alerts: bool = True,
     ) -> None:
-        """Tell a user of a new way in. `page` is the path of the page on which it can be ended."""
+        """Tell a user of a new way in. `page` is the path of the page on which it can be ended.
+
+        An outage raises nothing, because the caller has made its change and has to return its secret.
+        """
         key = announcement_prefix(place) + self._environment.entropy(8).hex()
         # Without a fragment, the page on which an intruder has just added it would clear the notification.
         url = page if "#" in page else f"{page}#top"
         kind = "access" if alerts else UNALERTED
-        await self._notifications.add(user, Notification(key, kind, title, text, url, user))
+        notification = Notification(key, kind, title, text, url, user)
+        for store in (self._notifications.add, self._postpone):
+            try:
+                await store(user, notification)
+            except (Unavailable, StorageFailed) as error:
+                _log.warn(
+                    "cannot tell {user} of {title!r}: {error}",
+                    user=user,
+                    title=title,
+                    error=str(error),
+                )
+            else:
+                return
+
+    async def _postpone(self, user: str, notification: Notification) -> None:
+        """Keep a notification in the row of the account, which the request has just used."""
+        row, stop = user_row(user), prefix_stop(_UNANNOUNCED)
+        waiting = await self._table.scan(row, _UNANNOUNCED, stop, limit=_MAX_UNANNOUNCED)
+        if len(waiting.cells) == _MAX_UNANNOUNCED:
+            raise Unavailable("too many announcements are waiting")
+        put = PutCell(_UNANNOUNCED + notification.key.encode(), msgspec.json.encode(notification))
+        await self._jobs.mutate(row, [put], ANNOUNCE, user)
+
+    async def announce_postponed(self, user: str) -> None:
+        """Run the job `ANNOUNCE`. The sweep does it through `Revocations.finish`."""
+        async for cell in scan_all(self._table, user_row(user), _UNANNOUNCED):
+            await self._notifications.add(user, msgspec.json.decode(cell.value, type=Notification))
+            await self._table.delete(user_row(user), cell.col)
 
     async def create_app_password(
         self, name: str, label: str, requester: Requester, password: str = ""

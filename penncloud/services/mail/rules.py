@@ -190,27 +190,33 @@ class Rules:
         change: Callable[[MailSettings], MailSettings],
         requester: Requester,
     ) -> None:
-        before = after = frozenset[str]()
+        old = new = MailSettings()
 
-        def checked(old: MailSettings) -> MailSettings:
-            nonlocal before, after
-            new = change(old)
-            before, after = old.forwarding_targets, new.forwarding_targets
+        def checked(stored: MailSettings) -> MailSettings:
+            nonlocal old, new
+            old, new = stored, change(stored)
             if len(new.filters) > MAX_FILTERS:
                 raise BadRule(f"there can be at most {MAX_FILTERS} filters")
-            if len(after) > MAX_FORWARDS:
+            if len(new.forwarding_targets) > MAX_FORWARDS:
                 raise BadRule(
                     f"forwarding and filters together can have at most {MAX_FORWARDS} addresses"
                 )
             return new
 
+        def undone(stored: MailSettings) -> MailSettings:
+            if (stored.filters, stored.forwarding) == (new.filters, new.forwarding):
+                return replace(stored, filters=old.filters, forwarding=old.forwarding)
+            # The old addresses must not return after a revocation.
+            return stored.without_targets(added)
+
         settings = self._delivery.mailbox(owner).settings
         await settings.change(checked)
+        before, after = old.forwarding_targets, new.forwarding_targets
         if added := after - before:
             try:
                 await account_for(self._common.table, owner, requester)
             except PennCloudError:
-                await settings.change(lambda old: old.without_targets(added))
+                await settings.change(undone)
                 raise
         for action, changed in (
             ("forward mail", after - before),

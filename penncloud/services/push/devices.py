@@ -94,10 +94,10 @@ class Devices:
 
         is_new = all(each.id != id_ for each in await self.all(user))
         await self._change(user, add)
-        await self._common.notifications.set_has_push(user, True)
         if is_new:
             title = f"New device for push messages: {new.name}"
             await self._common.ways_in.announce(user, title, "/account/push", alerts=False)
+        await self._common.notifications.set_has_push(user, True)
 
     async def delete_ended(self, user: str) -> int:
         """Delete the devices whose session has ended, and return their number."""

@@ -56,7 +56,7 @@ MAX_PENDING_BYTES: Final = 1_000_000
 # A request delivers so many messages, with so many bytes together. It leaves more to the job.
 MAX_IN_REQUEST: Final = 30
 MAX_BYTES_IN_REQUEST: Final = 500_000
-# With more undelivered changes of an owner, requests deliver their own, so that the backlog cannot grow.
+# With more undelivered changes of an owner, each request delivers one, so that the backlog cannot grow.
 MAX_WAITING_CHANGES: Final = 20
 _PREFIX: Final = b"send/"
 
@@ -120,7 +120,7 @@ class Dispatch:
         async for column, pending in self._pending(owner, uid):
             changes[column] = pending
             if _is_much([each for change in changes.values() for each in change.letters]):
-                await self._leave_to_job(owner, uid, column, pending)
+                await self._leave_to_job(owner, uid, *next(iter(changes.items())))
                 return
         for column, pending in changes.items():
             await self._complete(owner, column, pending)
@@ -135,14 +135,14 @@ class Dispatch:
             yield cell.col, msgspec.msgpack.decode(cell.value, type=Pending)
 
     async def _leave_to_job(self, owner: str, uid: str, column: bytes, pending: Pending) -> None:
+        """`pending` is the oldest change of the event."""
         cells = scan_all(self._common.table, CALENDAR_ROWS.row(owner), _PREFIX, max_value=0)
         waiting = [cell.col async for cell in cells]
-        if len(waiting) > MAX_WAITING_CHANGES:
-            await self.run(owner, uid)
-            return
         # The organizer learns at once whether a room is free, unless that would overtake another change.
         is_alone = [each for each in waiting if each.startswith(_prefix(uid))] == [column]
-        if is_alone and not _is_much([replace(x, users=[], mailed=[]) for x in pending.letters]):
+        if len(waiting) > MAX_WAITING_CHANGES:
+            await self._complete(owner, column, pending)
+        elif is_alone and not _is_much([replace(x, users=[], mailed=[]) for x in pending.letters]):
             await self._book_rooms(owner, column, pending)
         await self._common.jobs.schedule(SENDING, owner)
 
