@@ -1,4 +1,4 @@
-"""What automatic backups take from the machine that makes them, and where it finds the confirmed plan."""
+"""The machine that makes automatic backups: its configuration, and its access to the confirmed plan."""
 
 from __future__ import annotations
 

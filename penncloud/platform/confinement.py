@@ -51,7 +51,7 @@ _libc: Final = ctypes.CDLL(None, use_errno=True)
 
 
 def missing_mechanisms() -> list[str]:
-    """Return the names of those that this process and its children cannot use. This confines nothing."""
+    """Return the names of the mechanisms that this process and its children cannot use."""
     usable = {"Landlock": _landlock_version() > 0, "seccomp": _seccomp_library() is not None}
     return [name for name, is_usable in usable.items() if not is_usable]
 

@@ -1,4 +1,4 @@
-"""What the process that makes backups may do for the plan in the table. Pure.
+"""Limits the backup plan in the table to the rights that an administrator has confirmed. Pure.
 
 Every frontend can read and write that plan, and the process has greater rights: it reads the configuration,
 has the machine's credentials, and deletes backups. It uses them only as far as the confirmed plan allows.

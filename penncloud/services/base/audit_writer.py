@@ -38,7 +38,7 @@ _COUNT: Final = b"count"
 
 
 class AuditWriter:
-    """With `max_entries`, the row counts its entries and loses the oldest. Each is then written only once."""
+    """The queue for one row. `max_entries` bounds the row, and then no column may be written twice."""
 
     _log = Logger()
 

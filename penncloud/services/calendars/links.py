@@ -23,7 +23,7 @@ LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as
 
 
 class Maker(msgspec.Struct, frozen=True):
-    """Who has made the link of a group. For a command, `name` is that of the group."""
+    """The manager who has made a group's link. For a command, `name` is that of the group."""
 
     name: str
     made: float  # Unix seconds

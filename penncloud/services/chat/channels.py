@@ -359,7 +359,7 @@ class Channels:
 
     @retry_on_conflict
     async def _name_managers(self, channel_id: str) -> Channel:
-        """Make the members of a channel without managers its managers, so that a newcomer is none."""
+        """Name the present members as managers if there are none. Otherwise a newcomer could manage."""
         info = await self._table.get(channel_row(channel_id), INFO)
         channel = decode_channel(channel_id, info)
         if info is None or channel is None:

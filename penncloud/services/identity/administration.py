@@ -297,7 +297,7 @@ class UserAdministration:
         return _link(cloud_url, "signup", invitation=token)
 
     async def _check_still_logged_in(self, requester: Requester) -> None:
-        """Raise AccessChanged, so that a link which a revocation has missed is shown to nobody."""
+        """Raise AccessChanged if the login has ended, so that the request does not return its new link."""
         if requester is not None:
             await account_for(self._table, requester.name, requester)
 

@@ -205,7 +205,7 @@ class Sessions:
         return await self._renew(profile, token, record, cell.version)
 
     async def exists(self, session: Session) -> bool:
-        """Return whether nobody has ended a session. Unlike `find`, this never answers from the cache."""
+        """Return whether a session is still stored. Unlike `find`, this never answers from the cache."""
         column = SESSION_PREFIX + session.id.encode()
         cell = await self._table.get(user_row(session.name), column, deadline_s=_CACHED_DEADLINE_S)
         if cell is None:
