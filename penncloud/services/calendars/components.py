@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from attrs import define, field
@@ -52,10 +53,8 @@ class Property(NamedTuple):
 
     def parameter(self, name: str) -> str:
         """Return the value of a parameter whose name is given in capitals, or ""."""
-        for key, value in _PARAMETER.findall(self.parameters):
-            if key.upper() == name:
-                return _CARET.sub(lambda match: _CARETS[match[0]], value.replace('"', ""))
-        return ""
+        value = _by_name(self.parameters).get(name, "").replace('"', "")
+        return value and _CARET.sub(lambda match: _CARETS[match[0]], value)
 
     def with_parameters(self, **values: str) -> Property:
         """Return a copy with some parameters set. "" removes one, and `_` in a name stands for `-`."""
@@ -63,6 +62,12 @@ class Property(NamedTuple):
         kept = [x[0] for x in _PARAMETER.finditer(self.parameters) if x[1].upper() not in new]
         added = [f";{name}={_quoted(value)}" for name, value in new.items() if value]
         return self._replace(parameters="".join(kept + added))
+
+
+@lru_cache(maxsize=8)  # Callers ask one line for several parameters in a row.
+def _by_name(parameters: str) -> dict[str, str]:
+    """Return the first value of each parameter, as it is written."""
+    return {name.upper(): value for name, value in reversed(_PARAMETER.findall(parameters))}
 
 
 def text_property(name: str, text: str) -> Property:

@@ -36,6 +36,8 @@ _BEFORE_MARK: Final = re.compile(rb"(?:\A|[\r\n]|\xef\xbb\xbf|END:VCARD)\Z", re.
 _HEAD: Final = re.compile(rb'(?:([\w-]++)\.)?([\w-]++)[ \t]*+((?:;(?:"[^"]*+"|[^:;])*+)*+):')
 _PARAMETER: Final = re.compile(r';((?:"[^"]*+"|[^;])*+)')
 _PARAMETER_VALUE: Final = re.compile(r'"([^"]*+)"|([^,]++)')
+# Names of properties are in capitals, and their values can begin with slashes, too.
+_URL: Final = re.compile(rb"(?:HTTPS?|FTP|[A-Z0-9_-]*+[a-z][\w-]*+)://")
 _BASE64_LINE: Final = re.compile(rb"[A-Za-z0-9+/=]+\s*")
 _CONTROL: Final = re.compile("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff\ufffe\uffff]")
 _ESCAPE: Final = re.compile(r'\\([nN\\,;:"])')
@@ -251,8 +253,8 @@ def _starts_card(physical: Sequence[bytes], index: int) -> bool:
 
 def _starts_property(physical: Sequence[bytes], index: int) -> bool:
     """The parameters, and even the name, can continue in the next line."""
-    if re.match(rb"[\w.-]++(?::(?!//)|;\S|;\Z)", physical[index]):
-        return True
+    if re.match(rb"[\w.-]++(?::|;\S|;\Z)", physical[index]):
+        return not _URL.match(physical[index])
     is_folded = index + 1 < len(physical) and physical[index + 1].startswith((b" ", b"\t"))
     return is_folded and re.fullmatch(rb"[\w.-]+", physical[index]) is not None
 

@@ -45,3 +45,16 @@ class FindingTests(SynchronousTestCase):
         lines = CountedList([Property("RRULE", "FREQ=DAILY")] * 100)
         standardize(Component("VTODO", lines))
         self.assertLess(lines.passes, 10)
+
+    def test_a_value_can_begin_with_two_slashes(self):
+        found = card("FN:Ada\r\nNOTE://server/share\r\nhttps://a.test\r\nHTTP://b.test", "3.0")
+        self.assertEqual(found.text("FN"), "Ada")
+        self.assertEqual(found.text("NOTE"), "//server/share\nhttps://a.test\nHTTP://b.test")
+
+    def test_the_parameters_of_a_line_are_read_once(self):
+        line = Property(
+            "ATTENDEE", "mailto:a@b.test", ";CN=E" * 10_000 + ';X=";ROLE=no";role=CHAIR'
+        )
+        for name, value in (("CN", "E"), ("ROLE", "CHAIR"), ("RSVP", "")):
+            self.assertEqual(line.parameter(name), value)
+            self.assertLess(calls_made_by(lambda name=name: line.parameter(name)), 100)
