@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from types import SimpleNamespace
 
 from attrs import evolve
 from msgspec.structs import replace
@@ -33,7 +34,8 @@ PLAIN = b"AUTH PLAIN " + b64encode(b"\0alice\0secret")
 class _Logins:
     """Submission service whose logins end as the test says."""
 
-    def __init__(self):
+    def __init__(self, authenticator):
+        self.authenticator = authenticator
         self.asked = []
         self.result = Deferred()
 
@@ -52,7 +54,7 @@ class ServerTests(ServerCase):
         return session
 
     def submission(self, address="127.0.0.1"):
-        self.logins = _Logins()
+        self.logins = _Logins(self.world.cloud.authenticator)
         return self.session(SubmissionServer(self.server, self.logins, is_encrypted=False), address)
 
     def replies(self):
@@ -99,7 +101,9 @@ class ServerTests(ServerCase):
         self.assertEqual(
             (self.replies(), self.logins.asked), ([], [("alice", "secret", "127.0.0.1")])
         )
-        self.logins.result.callback(object())
+        self.logins.result.callback(
+            SimpleNamespace(user="alice", is_logged_in=lambda: succeed(True))
+        )
         self.assertEqual(self.replies(), ["235 2.7.0", "250 2.0.0", "503 5.5.1"])
 
     def test_failed_login_names_its_cause(self):
