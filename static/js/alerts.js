@@ -8,6 +8,7 @@ const KEY = `announced-mail:${userName}`;
 const EARLIEST_TIME = 1e9;
 // A tab in the background waits so long for one that the user is looking at.
 const HEAD_START_MS = 500;
+const CLAIM_MS = 10_000;
 
 const isSupported = "Notification" in globalThis && "locks" in navigator;
 const shown = new Map(); // key -> Notification
@@ -38,15 +39,28 @@ function openPage(url) {
   }
 }
 
+/** Return whether this tab is the first to claim an alert. Other tabs can see a change of `KEY` late. */
+function claim({ key, time }) {
+  return new Promise((resolve, reject) => {
+    const hold = (lock) => {
+      resolve(lock !== null);
+      return lock && new Promise((release) => setTimeout(release, CLAIM_MS));
+    };
+    navigator.locks.request(`${KEY}:${key}:${time}`, { ifAvailable: true }, hold).catch(reject);
+  });
+}
+
 /** Return the alerts that no tab has taken yet. */
 function takeAlerts() {
-  return navigator.locks.request(KEY, () => {
+  return navigator.locks.request(KEY, async () => {
     if (!areAlertsOn()) {
       return [];
     }
     const after = Number(localStorage.getItem(KEY));
     localStorage.setItem(KEY, Math.max(after, current.newest, EARLIEST_TIME));
-    return after < EARLIEST_TIME ? [] : current.alerts.filter((each) => each.time > after);
+    const alerts = after < EARLIEST_TIME ? [] : current.alerts.filter((each) => each.time > after);
+    const claimed = await Promise.all(alerts.map(claim));
+    return alerts.filter((_, index) => claimed[index]);
   });
 }
 

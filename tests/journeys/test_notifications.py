@@ -10,6 +10,12 @@ from tests.journeys.mail_case import MailCase
 # Makes the pages act as if they were in the background. Reports each alert to the test.
 _WATCH_ALERTS = """
 document.hasFocus = () => false;
+// On a busy machine, a change of the storage reaches other tabs later than the release of a lock.
+const setItem = Storage.prototype.setItem;
+Storage.prototype.setItem = function (key, value) {
+  const store = () => setItem.call(this, key, value);
+  key.startsWith("announced") && this.getItem(key) ? setTimeout(store, 300) : store();
+};
 globalThis.Notification = class extends Notification {
   constructor(title, options) {
     super(title, options);
