@@ -22,6 +22,8 @@ from penncloud.store.table import Unavailable
 SPREAD_WAIT_S: Final = 60.0
 _POLL_S: Final = 0.5
 _ENOUGH_MACHINES: Final = 3
+# While the leader changes or heartbeats are late, moving coordinators can look settled for some polls.
+_DOUBTFUL_POLLS: Final = 10
 
 
 async def show_growth(
@@ -30,7 +32,7 @@ async def show_growth(
     """Print the progress of the copying for a while, and then what the cloud survives."""
     machine = read_cluster(layout).machine
     deadline = clock.seconds() + SPREAD_WAIT_S
-    view, printed = None, ""
+    view, printed, settled_polls = None, "", 0
     while not stop.called and clock.seconds() < deadline:
         try:
             view = await directory.view()
@@ -38,7 +40,8 @@ async def show_growth(
             continue  # The coordinators may be moving.
         if (text := _progress(view, machine)) != printed:
             print_line(printed := text)
-        if _is_settled(view, machine):
+        settled_polls = settled_polls + 1 if _is_settled(view, machine) else 0
+        if settled_polls > (_DOUBTFUL_POLLS if _could_survive_more(view) else 0):
             break
         await deferLater(clock, _POLL_S)
     if view is not None:
@@ -58,6 +61,10 @@ def _is_settled(view: ClusterView, machine: str) -> bool:
     is_live = all(node.state != "dead" for node in view.nodes if node.machine == machine)
     is_moving = any(tablet.learners or tablet.state == "unavailable" for tablet in view.tablets)
     return is_live and not is_moving and survival(view).level != "copying"
+
+
+def _could_survive_more(view: ClusterView) -> bool:
+    return len(by_machine(view.nodes)) >= _ENOUGH_MACHINES and survival(view).level != "any"
 
 
 def _progress(view: ClusterView, machine: str) -> str:

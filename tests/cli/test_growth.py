@@ -1,0 +1,38 @@
+"""What `penncloud join` says at its end."""
+
+import contextlib
+import io
+from itertools import chain, repeat
+from types import SimpleNamespace
+
+from twisted.internet.defer import Deferred, succeed
+from twisted.internet.task import Clock
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.cli._growth import show_growth
+from penncloud.deploy.configuration import write_configuration
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.topology import Options, plan_topology
+from tests.store.coordinator.test_machines import THREE, view
+
+ONE_VOTER, THREE_VOTERS = view(THREE, [1], THREE), view(THREE, THREE, THREE)
+
+
+class GrowthTests(SynchronousTestCase):
+    def output(self, views):
+        layout, clock = Layout.at(self.mktemp()), Clock()
+        layout.create()
+        write_configuration(layout, plan_topology(Options(), None, lambda *_: True), ())
+        directory = SimpleNamespace(view=lambda: succeed(next(views)))
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            shown = Deferred.fromCoroutine(show_growth(clock, directory, layout, Deferred()))
+            clock.pump([0.5] * 40)
+        self.successResultOf(shown)
+        return output.getvalue()
+
+    def test_a_pause_in_the_move_of_the_coordinators_is_not_its_end(self):
+        views = chain([ONE_VOTER] * 3, repeat(THREE_VOTERS))
+        self.assertIn("loss of any one machine", self.output(views))
+
+    def test_a_lasting_weakness_is_named(self):
+        self.assertIn("but not of machine-1", self.output(repeat(ONE_VOTER)))
