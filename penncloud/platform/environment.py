@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeVar
 
 from attrs import Factory, frozen
 
+from penncloud.platform.local_servers import LocalServers
 from penncloud.platform.tls import Credentials
 from penncloud.platform.tls.removed_machines import Removals, is_removed
 
@@ -43,6 +44,8 @@ class Environment:
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)
     # Lets other requests run first. Loops use it through `long_work`.
     give_way: Callable[[], Awaitable[None]] = _continue
+    # The other servers of this process, if it has several.
+    local_servers: LocalServers | None = None
 
     def refuse_machines(self, removals: Removals) -> None:
         """Refuse the certificates of these machines from now on. A removed server refuses nobody."""

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Final
 
+from attrs import evolve
 from twisted.application.service import Service
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
@@ -27,6 +28,7 @@ from penncloud.deploy.topology import Server
 from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.local_servers import LocalServers
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.process import choose_reactor, real_environment, use_monotonic_clock
 from penncloud.platform.service_manager import ServiceManager
@@ -49,7 +51,7 @@ class InProcessLauncher:
     """Runs servers in this process. A `local_cluster.Launcher`."""
 
     def __init__(self, environment: Environment, layout: Layout) -> None:
-        self._environment = environment
+        self._environment = evolve(environment, local_servers=LocalServers())
         self._layout = layout
 
     async def start(self) -> None:

@@ -37,7 +37,7 @@ from penncloud.store.wire.fields import InvalidField, parse_signed_number, quote
 from penncloud.store.wire.limits import MAX_COUNTER, MAX_SCAN_BYTES
 from penncloud.store.wire.messages import GetMany
 
-READS = ("get", "get_many", "scan")
+READS = ("get", "get_many", "scan", "stamps")
 WRITES = ("mutate",)
 SCANS = ("scan",)
 
@@ -82,7 +82,7 @@ class _Watch:
 class Request:
     """One round trip to the store. `col` is the column of a get or the start of a scan."""
 
-    kind: Literal["get", "get_many", "scan", "mutate"]
+    kind: Literal["get", "get_many", "scan", "stamps", "mutate"]
     row: bytes
     col: bytes = b""
     stop: bytes = b""
@@ -117,6 +117,7 @@ class MemoryTable(ReadMethods):
     _rows: dict[bytes, SortedDict] = field(factory=dict)
     _watches: dict[bytes, list[_Watch]] = field(factory=dict)
     is_silent: bool = field(default=False, kw_only=True)
+    _changed_at: dict[bytes, int] = field(factory=dict, init=False)
     _before: list[Hook] = field(factory=list, init=False)
     _after: list[Hook] = field(factory=list, init=False)
 
@@ -171,6 +172,18 @@ class MemoryTable(ReadMethods):
         await _run(self._after, sent, page)
         return page
 
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        await _run(self._before, sent := Request("stamps", rows[0] if rows else b""))
+        self._check_available()
+        # With the cells, because tests and other tables change them directly.
+        stamps = [
+            hash((self._changed_at.get(row), *dict.items(self._rows.get(row, {})))) for row in rows
+        ]
+        await _run(self._after, sent, stamps)
+        return stamps
+
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None
     ) -> int:
@@ -217,6 +230,8 @@ class MemoryTable(ReadMethods):
         changes, sums = _execute(operations, cells, version)
         self._version += 1
         self._store(row, changes, version)
+        if changes:
+            self._changed_at[row] = self._version
         for watch in list(self._watches.get(row, ())):
             watch.callback(version)
         result = MutationResult(version, tuple(sums))

@@ -82,6 +82,10 @@ class _CopyingTable(MemoryTable):
         self.calls.append(("read", request.row, *request.cols, *request.ranges))
         return await super()._read_cells(request, deadline_s)
 
+    async def row_stamps(self, rows, **options):
+        self.calls.append(("read", b"", *rows))
+        return await super().row_stamps(rows, **options)
+
     def _next_version(self, row):
         return self.versions.get(row, 0) + 1
 

@@ -72,6 +72,26 @@ class TableContract(TestCase):
         self.assertIsNone(await self.table.get(b"missing", b"c"))
         self.assertFalse(await self.table.delete(b"missing", b"c"))
 
+    async def test_stamps_change_with_their_row(self) -> None:
+        """Each change gives a stamp that the row never had, also if the cells are as before."""
+        rows = [b"stamped/a;%\r\n", b"stamped/b"]
+        await self.table.get_many(rows[0], [b"c"])
+        seen = [await self.table.row_stamps(rows)]
+        for change in (PutCell(b"c", b"1"), AddToCell(b"c", 1), DeleteCell(b"c")):
+            await self.table.mutate(rows[0], [change])
+            seen.append(await self.table.row_stamps(rows))
+            self.assertEqual(await self.table.row_stamps(rows), seen[-1])
+        self.assertEqual([len(set(stamps) - {0}) for stamps in zip(*seen, strict=True)], [4, 1])
+
+    async def test_stamps_of_any_number_of_rows(self) -> None:
+        rows = [b"%0*d" % (MAX_ROW_BYTES, number) for number in range(600)]
+        await self.table.put(rows[0], b"c", b"")
+        before = await self.table.row_stamps(rows)
+        await self.table.put(rows[500], b"c", b"")
+        now = await self.table.row_stamps(rows)
+        self.assertEqual([at for at in range(600) if now[at] != before[at]], [500])
+        self.assertEqual(await self.table.row_stamps([]), [])
+
     async def test_put_get(self) -> None:
         """`get` returns the written value and the version that `put` returned."""
         for value in (b"", b"x", b"\r\n;\x00\xff%", bytes(range(256)) * 4096):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 from collections.abc import Callable, Coroutine, Iterable
+from contextvars import copy_context
 from itertools import islice
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -49,12 +50,32 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
     coroutines = list(coroutines)
     if len(coroutines) <= 1:  # the usual case, in which Deferreds would only take time
         return [await coroutines[0]] if coroutines else []
-    running = [Deferred.fromCoroutine(each) for each in coroutines]
-    outcomes = await DeferredList(running, consumeErrors=True)
-    for _, outcome in outcomes:
+    outcomes: list[Any] = [copy_context().run(_begin, each) for each in coroutines]
+    waiting = {at: each for at, each in enumerate(outcomes) if type(each) is Deferred}
+    if waiting:
+        ended = await DeferredList(waiting.values(), consumeErrors=True)
+        for at, (_, outcome) in zip(waiting, ended, strict=True):
+            outcomes[at] = outcome
+    for outcome in outcomes:
         if isinstance(outcome, Failure):
             outcome.raiseException()
-    return [outcome for _, outcome in outcomes]
+    return outcomes
+
+
+def _begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
+    """Return the outcome of a coroutine, or a Deferred if it has to wait.
+
+    Reads from a replica in this process do not wait, and take less time than a Deferred.
+    """
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        result: _T = end.value
+        return result
+    except Exception:  # noqa: BLE001 - `gather` raises it
+        return Failure()
+    # An awaited Deferred yields itself again until it has a result.
+    return Deferred.fromCoroutine(coroutine)
 
 
 async def gather_limited(limit: int, coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:

@@ -163,6 +163,11 @@ class ReadAhead:
             deadline_s=deadline_s,
         )
 
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        return await self._table.row_stamps(rows, deadline_s=deadline_s)
+
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None
     ) -> int:

@@ -16,6 +16,12 @@ class ReadMethods(ABC):
     async def poll_watches(self) -> None:  # noqa: B027 - only PostgreSQL has to be asked
         """Do nothing, as suits a store that reports its changes itself."""
 
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        """Return no stamps, which is always correct."""
+        return [0] * len(rows)
+
     @abstractmethod
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
         """Execute a request. `Page.more` is true if the page ends before all of its cells."""

@@ -21,6 +21,8 @@ MAX_GET_RANGES: Final = 8
 # Cells in the reply to a scan, and the total size of their values (also for GETM). One cell may exceed it.
 MAX_SCAN_CELLS: Final = 1000
 MAX_SCAN_BYTES: Final = 2 * 1024 * 1024
+# Rows of a STAMPS.
+MAX_STAMP_ROWS: Final = 256
 # Rows watched on a connection.
 MAX_WATCHES: Final = 10_000
 # Text of an -ERR.

@@ -17,6 +17,7 @@ from markupsafe import Markup
 from penncloud.platform.sizes import size_text
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_text
+from penncloud.web.core.fragments import Fragments
 from penncloud.web.core.time_zones import reader_zone
 
 
@@ -41,6 +42,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         initials=initials,
         tone=tone,
     )
+    templates.globals["cached"] = Fragments().get
     icons: Any = templates.get_template("icons.html").module
     templates.globals["icon"] = cache(icons.icon)
     return templates

@@ -14,6 +14,7 @@
 `Row` has the guarantees and errors of `Table`: one row in a mutation, and no query language.
 """
 
+from penncloud.services.base.records._cache import RowCache, current_reading, valid_until
 from penncloud.services.base.records._codecs import (
     BYTES,
     COUNTER,
@@ -53,12 +54,15 @@ __all__ = [
     "Record",
     "Records",
     "Row",
+    "RowCache",
     "RowKind",
     "Slot",
     "Span",
+    "current_reading",
     "digest",
     "digits",
     "hex_digits",
     "json_of",
     "msgpack_of",
+    "valid_until",
 ]

@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence
-from itertools import repeat
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Iterator,
+    Sequence,
+)
+from itertools import chain, repeat
 from operator import attrgetter
 from typing import Any, Final, Generic, Literal, Protocol, Self, TypeVar, overload
 
@@ -11,6 +19,7 @@ from attrs import define
 from msgspec import Struct
 
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records._cache import current_reading
 from penncloud.services.base.records._codecs import BYTES
 from penncloud.services.base.records._columns import Column, KeyFormat, Record, Slot, Span
 from penncloud.store.table import (
@@ -108,7 +117,7 @@ class ReadOnlyRow:
     @overload
     async def get(self, column: _Readable[_V], default: _V) -> _V: ...
     async def get(self, column: _Readable[_V], default: _V | None = None) -> _V | None:
-        cell = await self.table.get(self.name, column.name, deadline_s=self.deadline_s)
+        cell = await self._cell(column.name)
         return default if cell is None else column.decode(cell)
 
     async def get_many(self, columns: Sequence[_Readable[_V]]) -> list[_V | None]:
@@ -117,9 +126,7 @@ class ReadOnlyRow:
 
     async def read(self, column: Column[_V]) -> Slot[_V]:
         """Like `get`, with the version for a condition."""
-        return Slot(
-            column, await self.table.get(self.name, column.name, deadline_s=self.deadline_s)
-        )
+        return Slot(column, await self._cell(column.name))
 
     @overload
     async def read_many(
@@ -157,9 +164,10 @@ class ReadOnlyRow:
         pages: list[Page] = []
         if ranges:
             names = [each.name for each in columns]
-            cells, pages = await self.table.get_with_ranges(
+            read = self.table.get_with_ranges(
                 self.name, names, ranges, max_value=max_value, deadline_s=self.deadline_s
             )
+            cells, pages = await self._noted(read, _cells_with_ranges)
         else:
             cells = await self._cells(columns, max_value)
         by_range = {(x.start, x.stop): page for x, page in zip(ranges, pages, strict=True)}
@@ -234,15 +242,27 @@ class ReadOnlyRow:
     def watch(self, callback: Callable[[int], None]) -> Subscription:
         return self.table.watch(self.name, callback)
 
+    def _noted(
+        self, read: Awaitable[_A], cells_of: Callable[[_A], Iterable[Cell | None]]
+    ) -> Awaitable[_A]:
+        """Tell a `RowCache` of the read, if it is for one."""
+        reading = current_reading()
+        return read if reading is None else reading.note(self.name, read, cells_of)
+
+    def _cell(self, name: bytes) -> Awaitable[Cell | None]:
+        read = self.table.get(self.name, name, deadline_s=self.deadline_s)
+        return self._noted(read, lambda cell: (cell,))
+
     async def _cells(
         self, columns: Iterable[_Readable[Any]], max_value: int | None
     ) -> list[Cell | None]:
         names = [each.name for each in columns]
         if not names:
             return []
-        return await self.table.get_many(
+        read = self.table.get_many(
             self.name, names, max_value=max_value, deadline_s=self.deadline_s
         )
+        return await self._noted(read, iter)
 
     async def _all(
         self, span: Span[_K, _V], items_of: Callable[[Records[_K, _V]], Sequence[_A]]
@@ -258,8 +278,8 @@ class ReadOnlyRow:
 
     def _scan(
         self, start: bytes, stop: bytes, limit: int, max_value: int | None, *, reverse: bool = False
-    ) -> Coroutine[Any, Any, Page]:
-        return self.table.scan(
+    ) -> Awaitable[Page]:
+        read = self.table.scan(
             self.name,
             start,
             stop,
@@ -268,6 +288,7 @@ class ReadOnlyRow:
             max_value=max_value,
             deadline_s=self.deadline_s,
         )
+        return self._noted(read, attrgetter("cells"))
 
 
 @define(eq=False)
@@ -321,6 +342,10 @@ class Row(ReadOnlyRow):
     async def delete_all_but(self, column: Column[Any]) -> None:
         await delete_all(self.table, self.name, b"", column.name)
         await delete_all(self.table, self.name, after(column.name), b"")
+
+
+def _cells_with_ranges(found: tuple[list[Cell | None], list[Page]]) -> Iterable[Cell | None]:
+    return chain(found[0], *[page.cells for page in found[1]])
 
 
 def _next_start(page: Page) -> bytes | None:

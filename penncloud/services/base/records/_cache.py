@@ -1,0 +1,150 @@
+"""Reuses what was computed from rows while these have not changed.
+
+The stamps of the rows are read before the computation begins. If they are the same later, the rows have
+not changed from before the first read until now, so the result is the one that reading again would give.
+Which rows a computation needs is known from the last time. A result that needed others is not kept.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable, Hashable, Iterable
+from contextvars import ContextVar
+from typing import Final, Generic, TypeVar
+
+from msgspec import Struct
+
+from penncloud.platform.cache import Cache
+from penncloud.store.table import Cell, Table
+from penncloud.store.wire.limits import MAX_STAMP_ROWS
+
+# What the object that is decoded from a cell takes, besides twice the bytes of the cell.
+_OBJECT_BYTES: Final = 300
+_ROW_BYTES: Final = 120
+
+_K = TypeVar("_K", bound=Hashable)
+_V = TypeVar("_V")
+
+
+class Reading(Struct, eq=False):
+    """What a computation has depended on so far."""
+
+    rows: dict[bytes, None] = {}  # an ordered set
+    size_bytes: int = 0
+    until: float = math.inf
+
+    def add(self, rows: Iterable[bytes], size_bytes: int, until: float = math.inf) -> None:
+        # A task that the computation has started can go on for ever.
+        if len(self.rows) <= MAX_STAMP_ROWS:
+            self.rows.update(dict.fromkeys(rows))
+        self.size_bytes += size_bytes
+        self.until = min(self.until, until)
+
+    async def note(
+        self, row: bytes, read: Awaitable[_V], cells_of: Callable[[_V], Iterable[Cell | None]]
+    ) -> _V:
+        try:
+            result = await read
+        except BaseException:
+            self.until = 0  # The caller may go on without this part.
+            raise
+        self.add((row,), sum([2 * len(x.value) + _OBJECT_BYTES for x in cells_of(result) if x]))
+        return result
+
+
+_reading: Final[ContextVar[Reading | None]] = ContextVar("reading", default=None)
+# Returns the innermost computation of a `RowCache` for which the caller works, or None.
+current_reading: Final = _reading.get
+
+
+def valid_until(unix_s: float) -> None:
+    """Tell that what is being computed can change at this time, although no row does. 0: at any time."""
+    if (reading := current_reading()) is not None:
+        reading.until = min(reading.until, unix_s)
+
+
+class _Result(Struct, Generic[_V], eq=False):
+    value: _V
+    stamps: list[int]
+    size_bytes: int
+    until: float
+
+
+class RowCache(Generic[_K, _V]):
+    """Results of functions that read rows, within `max_bytes`. They are as current as new ones.
+
+    The size of a result is `size_of(result)`, the length of a text, or else estimated from the cells that
+    were read. `now` is the clock for `valid_until`.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        max_bytes: int,
+        now: Callable[[], float],
+        size_of: Callable[[_V], int] | None = None,
+    ) -> None:
+        self._table = table
+        self._now = now
+        self._size_of = size_of
+        self._known: Cache[_K, tuple[tuple[bytes, ...], _Result[_V] | None]] = Cache(max_bytes)
+
+    @property
+    def size_bytes(self) -> int:
+        return self._known.size_bytes
+
+    async def get(self, key: _K, compute: Callable[[], Awaitable[_V]]) -> _V:
+        """Return `await compute()`, or after one round trip its earlier result, which nobody may change.
+
+        The result must follow from the key and from what `compute` reads through `Row` or another
+        `RowCache`. For anything else, such as the clock, it calls `valid_until`. Errors are not kept.
+        """
+        rows, kept = self._known.get(key) or ((), None)
+        try:
+            stamps = await self._table.row_stamps(rows) if rows else []
+        except BaseException:
+            valid_until(0)
+            raise
+        if kept is None or kept.stamps != stamps or kept.until <= self._now():
+            return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
+        if (outer := current_reading()) is not None:
+            outer.add(rows, kept.size_bytes, kept.until)
+        return kept.value
+
+    async def _compute(
+        self, key: _K, compute: Callable[[], Awaitable[_V]], before: dict[bytes, int]
+    ) -> _V:
+        outer, reading = current_reading(), Reading()
+        _reading.set(reading)
+        try:
+            value = await compute()
+        finally:
+            # A coroutine that never ends is closed in another context.
+            if current_reading() is reading:
+                _reading.set(outer)
+            if outer is not None:
+                outer.add(reading.rows, reading.size_bytes, reading.until)
+        rows = tuple(reading.rows)
+        if len(rows) > MAX_STAMP_ROWS or reading.until <= self._now():
+            self._known.discard(key)
+            return value
+        stamps = [before.get(row, 0) for row in rows]
+        kept = None
+        # A key can have a text of any length from a client.
+        size_bytes = _ROW_BYTES * len(rows) + _text_bytes(key)
+        if all(stamps):
+            kept = _Result(value, stamps, self._size(value, reading), reading.until)
+            size_bytes += kept.size_bytes
+        self._known.put(key, (rows, kept), size_bytes=size_bytes)
+        return value
+
+    def _size(self, value: _V, reading: Reading) -> int:
+        if self._size_of is not None:
+            return self._size_of(value)
+        return _text_bytes(value) if isinstance(value, str | bytes) else reading.size_bytes
+
+
+def _text_bytes(value: object) -> int:
+    if isinstance(value, tuple):
+        return sum(map(_text_bytes, value))
+    return value.__sizeof__()

@@ -1,0 +1,31 @@
+"""Rendered parts of pages, such as the rows of a list."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from typing import Final
+
+from penncloud.platform.cache import Cache
+from penncloud.web.core.time_zones import reader_zone
+
+MAX_FRAGMENT_BYTES: Final = 16 * 1024 * 1024
+
+
+class Fragments:
+    """Templates have it as `cached`: `{{ cached(rows.message, entry, can_edit) }}`."""
+
+    def __init__(self, max_bytes: int = MAX_FRAGMENT_BYTES) -> None:
+        self._rendered: Cache[Hashable, str] = Cache(max_bytes)
+
+    def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
+        """Return `render(*arguments)`, which must depend on nothing else but the reader's time zone.
+
+        A macro has to be imported without context. Otherwise each page has a new one.
+        """
+        key = render, reader_zone.get(), arguments
+        text = self._rendered.get(key)
+        if text is None:
+            text = render(*arguments)
+            # The key keeps the arguments alive, which are about as large as their text.
+            self._rendered.put(key, text, size_bytes=text.__sizeof__() + len(text))
+        return text
