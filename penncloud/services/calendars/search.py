@@ -8,6 +8,7 @@ from math import inf
 from typing import Final
 
 from penncloud.services.base.concurrency import both, gather, gather_limited
+from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
@@ -33,6 +34,7 @@ async def search_events(
     seen, person = await both(calendars.of(user), common.people.get(user))
     views = [each.require(Read) for each in seen if each.can_read and each.collection.count]
     now = common.environment.now()
+    valid_until(0)  # The order depends on the time.
     found = await gather_limited(8, (_candidates(view, query, now) for view in views))
     ordered = sorted(
         (distance, number, name)

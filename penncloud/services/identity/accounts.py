@@ -22,7 +22,7 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import Row, Slot, Span, json_of
+from penncloud.services.base.records import Row, Slot, Span, json_of, valid_until
 from penncloud.services.identity.credentials import (
     API_TOKENS,
     APP_PASSWORDS,
@@ -195,7 +195,9 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
         return 0.0 if self.link is None or is_local else self.link.ends
 
     def has_lapsed(self, now: float) -> bool:
-        return 0 < self.access_ends <= now
+        if (ends := self.access_ends) > now:
+            valid_until(ends)
+        return 0 < ends <= now
 
     @property
     def if_unchanged(self) -> IfVersion:
@@ -630,6 +632,7 @@ class Accounts:
     async def administrators(self) -> list[Account]:
         """Return all enabled administrators, possibly as they were a minute ago."""
         # This reads all accounts, and other mail servers can cause it by mail to `postmaster`.
+        valid_until(0)
         now_s = self._environment.reactor.seconds()
         if now_s >= self._administrators_expire_s:
             self._administrators = [

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from contextlib import suppress
 from typing import Final, Literal, TypedDict, Unpack, get_args
 
 import msgspec
@@ -13,7 +12,7 @@ from penncloud.platform.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migrations
-from penncloud.services.base.records import RowKind, json_of
+from penncloud.services.base.records import RowKind, current_reading, json_of, valid_until
 from penncloud.store.table import Table, Unavailable
 
 SETTINGS_ROW: Final = RowKind(
@@ -63,6 +62,7 @@ class CloudSettings:
         self.configured_sign_up, self.configured_quota_bytes = configured
         self._kept: Settings | None = None
         self._read_at = -math.inf
+        self._is_available = True
 
     async def stored(self) -> Settings:
         return (await self._read())[0]
@@ -83,10 +83,16 @@ class CloudSettings:
 
     async def refresh(self) -> None:
         """Read the settings if the kept ones are old. These stay while their row is unavailable."""
-        if abs(self._now() - self._read_at) >= KEPT_S:
-            self._read_at = self._now()
-            with suppress(Unavailable):
-                await self._read(_DEADLINE_S)
+        # The result in a `RowCache` can last much longer than `KEPT_S` if it depends on the row itself.
+        needs_row = self._is_available and current_reading() is not None
+        if not needs_row and abs(self._now() - self._read_at) < KEPT_S:
+            valid_until(0)
+            return
+        self._read_at = self._now()
+        try:
+            await self._read(_DEADLINE_S)
+        except Unavailable:
+            self._is_available = False
 
     @retry_on_conflict
     async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
@@ -103,7 +109,7 @@ class CloudSettings:
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, int]:
         slot = await self._row.with_deadline(deadline_s).read(_SETTINGS)
         self._kept = slot.value_or(Settings())
-        self._read_at = self._now()
+        self._read_at, self._is_available = self._now(), True
         return self._kept, slot.version
 
 

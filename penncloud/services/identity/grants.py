@@ -1,7 +1,7 @@
 """Grants: who may read or change what belongs to an owner, in all features.
 
 An owner is a user or a group. A feature names what can be shared, its *items*, with any text, and asks
-`Grants.right` at each request. Nothing is cached, so access ends with the grant or the membership.
+`Grants.right` at each request. So access ends with the grant or the membership, also in a `RowCache`.
 
 A grant is one cell of its owner, so one mutation revokes it. A group is written as `@NAME` there, which lets
 one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
@@ -42,6 +42,7 @@ from penncloud.services.base.records import (
     Slot,
     Span,
     json_of,
+    valid_until,
 )
 from penncloud.services.base.rights import Right
 from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
@@ -91,6 +92,8 @@ class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
     label: str = ""  # for the owner
 
     def has_expired(self, now: float) -> bool:
+        if self.expires is not None and self.expires > now:
+            valid_until(self.expires)
         return self.expires is not None and self.expires <= now
 
 
