@@ -3,6 +3,7 @@
     python -m bench.day --keep DIR --prepare     # generates the data, and loads it into each setup
     python -m bench.day --keep DIR               # about four minutes for each setup
     python -m bench.day --users 20 --messages 2000 --files 2000 --setups single
+    python -m bench.day --keep DIR --against 233cdc49    # also an earlier commit, with the same clients
 
 Each user has a mail program in IMAP IDLE and a sync client, and every tenth one a browser. First they
 connect, as after a restart. Then they send the mix that docs/running/sizing.md describes. At last the jobs
@@ -25,13 +26,22 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from attrs import asdict, frozen
+
 from bench.day import image
 from bench.day.setups import SETUPS, Servers, in_child, run_requested_jobs, seed, start_seeded
 from bench.day.workload import Day, Organisation, Record
 from bench.idle import Usage, server_usage
+from bench.revisions import WORKING_TREE, Revision, checked_out
 from penncloud.platform.resources import raise_descriptor_limit
 
 _SAMPLE_S: Final = 1.0
+
+
+@frozen
+class _Outcome:
+    errors: int
+    cpu_s: float
 
 
 def main() -> int:
@@ -50,6 +60,7 @@ def main() -> int:
     add("--speed", type=float, default=1.0, help="factor of all rates (default: 1)")
     add("--keep", type=Path, metavar="DIR", help="keep the data here, and use it again")
     add("--prepare", action="store_true", help="only create the data that DIR lacks")
+    add("--against", default="none", metavar="REV", help="a commit to compare with (default: none)")
     arguments = parser.parse_args()
     setups = arguments.setups.split(",")
     if not set(setups) <= set(SETUPS):
@@ -67,12 +78,18 @@ def main() -> int:
         if root is None:
             root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-bench-")))
             root.chmod(0o755)  # for the user of PostgreSQL
-        directory = root.absolute() / f"{arguments.users}-{arguments.messages}-{arguments.files}"
+        earlier = None
+        if arguments.against != "none":
+            earlier = stack.enter_context(checked_out(arguments.against))
         for setup in setups:
-            _prepare(organisation, setup, directory)
-            if not arguments.prepare:
-                with start_seeded(setup, directory / setup) as servers:
-                    errors += asyncio.run(_measure(organisation, setup, servers, arguments))
+            ours = _run(organisation, setup, WORKING_TREE, root.absolute(), arguments)
+            errors += sum(each.errors for each in ours.values())
+            if earlier:
+                other = _run(
+                    organisation, setup, earlier, root.absolute() / earlier.name, arguments
+                )
+                if not arguments.prepare:
+                    _print_comparison(setup, earlier.name, ours, other)
     return int(errors > 0)
 
 
@@ -80,6 +97,29 @@ def _terminate(*_: object) -> None:
     # `timeout` sends the signal twice, and the second one would interrupt the cleanup.
     signal.signal(signal.SIGTERM, lambda *_: None)
     sys.exit("terminated")
+
+
+def _run(
+    organisation: Organisation,
+    setup: str,
+    revision: Revision,
+    root: Path,
+    arguments: argparse.Namespace,
+) -> dict[str, _Outcome]:
+    """Create the data that `root` lacks, and return the outcome of each phase."""
+    directory = root / f"{arguments.users}-{arguments.messages}-{arguments.files}"
+    if revision is WORKING_TREE:
+        title = setup
+        _prepare(organisation, setup, directory)
+    else:
+        title = f"{setup} of {revision.name}"
+        # Each commit writes the data in its own formats.
+        sizes = [f"--{name}={size}" for name, size in asdict(organisation).items()]
+        revision.run("-m", "bench.day", "--prepare", f"--keep={root}", f"--setups={setup}", *sizes)
+    if arguments.prepare:
+        return {}
+    with start_seeded(setup, directory / setup, revision) as servers:
+        return asyncio.run(_measure(organisation, title, servers, arguments))
 
 
 def _prepare(organisation: Organisation, setup: str, directory: Path) -> None:
@@ -96,20 +136,21 @@ def _prepare(organisation: Organisation, setup: str, directory: Path) -> None:
 
 async def _measure(
     organisation: Organisation, setup: str, servers: Servers, arguments: argparse.Namespace
-) -> int:
-    """Print the figures of each phase, and return the number of errors."""
+) -> dict[str, _Outcome]:
+    """Print the figures of each phase, and return its outcome."""
     day = Day(organisation, servers, arguments.speed)
     try:
-        errors = await _phase(f"{setup}: arrival", day, servers, day.arrive(arguments.arrival))
+        arrival = await _phase(f"{setup}: arrival", day, servers, day.arrive(arguments.arrival))
         print(f"mail programs that had to connect again: {day.reconnections:,}")
-        errors += await _phase(f"{setup}: work", day, servers, day.work(arguments.seconds))
+        work = await _phase(f"{setup}: work", day, servers, day.work(arguments.seconds))
         jobs = asyncio.to_thread(run_requested_jobs, servers)
-        return errors + await _phase(f"{setup}: jobs for this work", day, servers, jobs)
+        later = await _phase(f"{setup}: jobs for this work", day, servers, jobs)
+        return {"arrival": arrival, "work": work, "jobs": later}
     finally:
         await day.leave()
 
 
-async def _phase(title: str, day: Day, servers: Servers, requests: Awaitable[None]) -> int:
+async def _phase(title: str, day: Day, servers: Servers, requests: Awaitable[None]) -> _Outcome:
     record = day.record = Record()
     samples, began = [_usage_by_role(servers)], time.monotonic()
     running = asyncio.ensure_future(requests)
@@ -125,7 +166,8 @@ async def _phase(title: str, day: Day, servers: Servers, requests: Awaitable[Non
     for kind, errors in record.errors.items():
         print(f"first error of {kind}: {errors[0]}")
     sys.stdout.flush()
-    return sum(map(len, record.errors.values()))
+    cpu_s = samples[-1]["total"].cpu_s - samples[0]["total"].cpu_s
+    return _Outcome(sum(map(len, record.errors.values())), cpu_s)
 
 
 def _usage_by_role(servers: Servers) -> dict[str, Usage]:
@@ -138,6 +180,16 @@ def _usage_by_role(servers: Servers) -> dict[str, Usage]:
         role: Usage(sum(each.cpu_s for each in found), sum(each.pss_mb for each in found))
         for role, found in roles.items()
     }
+
+
+def _print_comparison(
+    setup: str, name: str, ours: dict[str, _Outcome], earlier: dict[str, _Outcome]
+) -> None:
+    print(f"| {setup} | working tree, CPU s | {name}, CPU s | ratio |\n|---|---|---|---|")
+    for phases in (["arrival"], ["work"], ["jobs"], ["work", "jobs"]):
+        ours_s, earlier_s = (sum(run[each].cpu_s for each in phases) for run in (ours, earlier))
+        ratio = f"{ours_s / earlier_s:.2f}" if earlier_s else ""
+        print(f"| {' and '.join(phases)} | {ours_s:,.1f} | {earlier_s:,.1f} | {ratio} |")
 
 
 def _print_latencies(record: Record) -> None:

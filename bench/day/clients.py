@@ -107,8 +107,8 @@ async def _chunk_size(reader: asyncio.StreamReader) -> int:
 class SyncClient(HttpClient):
     """Sends the requests of Nextcloud's desktop client, with an app password."""
 
-    def __init__(self, port: int, name: str) -> None:
-        login = base64.b64encode(f"{name}:{history.APP_PASSWORD}".encode()).decode()
+    def __init__(self, port: int, name: str, password: str = history.APP_PASSWORD) -> None:
+        login = base64.b64encode(f"{name}:{password}".encode()).decode()
         agent = "Mozilla/5.0 (Linux) mirall/3.17.0"
         super().__init__(port, {"Authorization": f"Basic {login}", "User-Agent": agent})
         self._name = name

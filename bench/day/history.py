@@ -64,6 +64,14 @@ def message(owner: str, number: int, date: float, attached: bytes = b"") -> byte
     return "\r\n".join([*lines, *body, ""]).encode()
 
 
+def text(number: int, size: int) -> bytes:
+    """Return lines of `size` bytes in all, with words like those of a message."""
+    words, weights = _vocabulary()
+    chosen = random.Random(number).choices(words, cum_weights=weights, k=size // 3)
+    lines = (" ".join(chosen[start : start + 10]) for start in range(0, len(chosen), 10))
+    return "\r\n".join(lines).encode()[: size - 2].rstrip().ljust(size - 2) + b"\r\n"
+
+
 @cache
 def _vocabulary() -> tuple[list[str], list[float]]:
     generator = random.Random(1)

@@ -29,6 +29,7 @@ from twisted.names import dns
 
 from bench.day import image
 from bench.idle import server_pids
+from bench.revisions import WORKING_TREE, Revision
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._main import parser as commands
 from penncloud.deploy.configuration import read_cluster, read_topology
@@ -83,10 +84,10 @@ def seed(setup: str, directory: Path, cells: Path) -> None:
     if not loaded.exists():
         shutil.rmtree(running, ignore_errors=True)
         running.mkdir(parents=True)
-        with _start(setup, running) as servers:
+        with start(setup, running) as servers:
             _with_cloud(servers.cluster, partial(_load, cells))
         loaded.touch()
-    with _start(setup, running) as servers:
+    with start(setup, running) as servers:
         _wait_until_settled(servers.cluster)
         if url := read_cluster(servers.cluster.layout).store.url:
             import psycopg
@@ -121,20 +122,23 @@ async def _run_requested_jobs(cloud: Cloud) -> int:
 
 
 @contextmanager
-def start_seeded(setup: str, directory: Path) -> Iterator[Servers]:
+def start_seeded(
+    setup: str, directory: Path, revision: Revision = WORKING_TREE
+) -> Iterator[Servers]:
     """Run a cloud on a copy of the data that `seed` has kept."""
     running = directory / "running"
     shutil.rmtree(running, ignore_errors=True)
     # Unlike `shutil`, it keeps the owner of the database's files.
     subprocess.run(["cp", "-a", directory / "seeded", running], check=True)
     subprocess.run(["sync", "--file-system", running], check=True)
-    with _start(setup, running) as servers:
+    with start(setup, running, revision) as servers:
         _wait_until_settled(servers.cluster)
         yield servers
 
 
 @contextmanager
-def _start(setup: str, directory: Path) -> Iterator[Servers]:
+def start(setup: str, directory: Path, revision: Revision = WORKING_TREE) -> Iterator[Servers]:
+    """Run a cloud with its default settings."""
     with ExitStack() as stack:
         options = [f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(_name_server())}"]
         pids = {}
@@ -149,8 +153,8 @@ def _start(setup: str, directory: Path) -> Iterator[Servers]:
         first = free_base_port()
         options += port_options(first)
         # `RunningCluster.start` has settings for tests.
-        up = ["up", "--detach", f"--data={cluster.layout.root}", f"--timeout={_START_S}"]
-        cluster.command([*up, *options], timeout_s=2 * _START_S)
+        up = ["up", "--detach", f"--timeout={_START_S}"]
+        revision.penncloud(cluster, [*up, *options], timeout_s=2 * _START_S)
         ours = server_pids(cluster.layout.root)
         pids |= {"penncloud": ours["agent"]} if setup == "single" else ours
         topology = read_topology(cluster.layout)

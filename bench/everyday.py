@@ -1,0 +1,242 @@
+"""Measures the processor time of seven everyday requests, beside that of an earlier commit.
+
+    python -m bench.everyday                               # beside 0.4.0, about two minutes
+    python -m bench.everyday --against HEAD --only poll,inbox
+    python -m bench.everyday --against none --only folder --requests 2000 --rounds 1
+
+One client uses `penncloud up --single` with its default settings. The user has at least 60 mails, 60 chat
+messages and a folder with 160 files. The time is that of the server and all its child processes, until three
+seconds after the last request. With changing data, it includes a change before every fifth page or poll.
+The two servers take turns. Every answer is checked; the exit code is 1 if one is wrong.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import signal
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import ExitStack, closing
+from itertools import count
+from pathlib import Path
+from statistics import fmean, geometric_mean
+from typing import Final
+
+from attrs import evolve, frozen
+
+from bench.day import history
+from bench.day.clients import Browser, SyncClient, WrongAnswer, deliver
+from bench.day.setups import Servers, start
+from bench.idle import server_usage
+from bench.revisions import WORKING_TREE, Revision, checked_out
+from tests.processes.user import User
+
+_RELEASE: Final = "233cdc49"  # 0.4.0
+_NAME: Final = "lena"
+_MESSAGES: Final = 60
+_FILES: Final = 160
+_CHANGE_EVERY: Final = 5
+_WARM_UP_REQUESTS: Final = 5
+
+
+class _Client:
+    """The programs of one user. Each page and poll has to show the latest change."""
+
+    def __init__(self, revision: Revision, servers: Servers) -> None:
+        self.name = revision.name
+        self._servers = servers
+        User(f"http://localhost:{servers.web_port}", _NAME).sign_up(history.PASSWORD)
+        created = revision.penncloud(servers.cluster, ["user", "app-password", _NAME, "--label=PC"])
+        self._sync = SyncClient(servers.web_port, _NAME, created.split()[-1].decode())
+        self._browser = Browser(servers.web_port, _NAME)
+        # They count down, so that the newest file is on the first page of its folder.
+        self._numbers = count(999_999, -1)
+        self._newest_mail = self._newest_post = self._newest_file = ""
+
+    async def fill(self) -> None:
+        await self._browser.log_in()
+        for folder in ("notes", "uploads"):
+            await self._sync.request("MKCOL", f"/remote.php/dav/files/{_NAME}/{folder}", status=201)
+        for _ in range(_FILES):
+            await self.add_note()
+        for _ in range(_MESSAGES):
+            await self.deliver()
+            await self.post()
+
+    def close(self) -> None:
+        self._sync.close()
+        self._browser.close()
+
+    def server_cpu_s(self) -> float:
+        return sum(each.cpu_s for each in server_usage(self._servers.pids).values())
+
+    async def upload(self, folder: str = "uploads") -> str:
+        number = next(self._numbers)
+        name = f"note-{number}.txt"
+        await self._sync.upload(f"{folder}/{name}", history.text(number, 3000))
+        return name
+
+    async def add_note(self) -> None:
+        self._newest_file = await self.upload("notes")
+
+    async def deliver(self) -> None:
+        number = next(self._numbers)
+        message = history.message(_NAME, number, time.time())
+        message += history.text(number, 4000 - len(message))
+        await deliver(self._servers.smtp_port, _NAME, message)
+        self._newest_mail = history.subject(number)
+
+    async def post(self) -> None:
+        token = f"{next(self._numbers):032x}"
+        self._newest_post = f"Lunch at noon, says {token}"
+        body = json.dumps({"id": token, "text": self._newest_post}).encode()
+        headers = {"Content-Type": "application/json"}
+        await self._browser.request("POST", "/chat/messages", body, headers)
+
+    async def poll(self) -> None:
+        # The polls of a real client are too far apart to share a connection.
+        self._sync.close()
+        await self._sync.poll()
+
+    async def home(self) -> None:
+        await self._browser.page("/", self._newest_mail.encode())
+
+    async def inbox(self) -> None:
+        await self._browser.page("/mail", self._newest_mail.encode())
+
+    async def chat(self) -> None:
+        await self._browser.page("/chat", self._newest_post.encode())
+
+    async def folder(self) -> None:
+        await self._browser.page("/files/notes/", self._newest_file.encode())
+
+    async def check_stored(self) -> None:
+        """Check that the latest upload and the latest mail have arrived."""
+        await self._sync.download(0)
+        await self.inbox()
+
+
+_Action = Callable[[_Client], Awaitable[object]]
+
+
+@frozen
+class _Load:
+    title: str
+    request: _Action
+    change: _Action | None = None
+
+    async def send(self, client: _Client, requests: int) -> None:
+        for number in range(requests):
+            if self.change and number % _CHANGE_EVERY == 0:
+                await self.change(client)
+            await self.request(client)
+
+
+_LOADS: Final = {
+    "poll": _Load("poll of a sync client", _Client.poll, _Client.upload),
+    "upload": _Load("upload of 3 kB", _Client.upload),
+    "delivery": _Load("delivery of 4 kB", _Client.deliver),
+    "home": _Load("home page", _Client.home, _Client.deliver),
+    "inbox": _Load("inbox page", _Client.inbox, _Client.deliver),
+    "chat": _Load("chat page", _Client.chat, _Client.post),
+    "folder": _Load("folder page", _Client.folder, _Client.add_note),
+}
+
+
+def main() -> None:
+    arguments = _parse_arguments()
+    # Clean up after SIGTERM too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    with ExitStack() as stack:
+        revisions = [evolve(WORKING_TREE, python=arguments.python)]
+        if arguments.against != "none":
+            revisions.append(stack.enter_context(checked_out(arguments.against)))
+        clients = []
+        for revision in revisions:
+            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-bench-"))
+            servers = stack.enter_context(start("single", Path(directory), revision))
+            print(f"{revision.name}: pid {servers.pids['penncloud']}", flush=True)
+            clients.append(_Client(revision, servers))
+        try:
+            asyncio.run(_compare(clients, arguments))
+        except WrongAnswer as error:
+            sys.exit(f"wrong answer: {error}")
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.everyday",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--against", default=_RELEASE, metavar="REV", help="a commit, or none (default: 0.4.0)")
+    add("--only", default=",".join(_LOADS), metavar="NAMES", help="default: %(default)s")
+    add("--requests", type=int, default=200, help="in each round (default: %(default)s)")
+    add("--rounds", type=int, default=2, help="default: %(default)s")
+    add("--settle", type=float, default=3.0, help="seconds for background work (default: 3)")
+    add("--python", default=sys.executable, metavar="PATH", help="interpreter of the working tree")
+    arguments = parser.parse_args()
+    if not set(arguments.only.split(",")) <= set(_LOADS):
+        parser.error(f"--only: choose from {', '.join(_LOADS)}")
+    if min(arguments.requests, arguments.rounds) < 1:
+        parser.error("expected at least one request and one round")
+    return arguments
+
+
+async def _compare(clients: Sequence[_Client], arguments: argparse.Namespace) -> None:
+    changing = [_LOADS[name] for name in arguments.only.split(",")]
+    unchanged = [evolve(load, change=None) for load in changing if load.change]
+    with ExitStack() as stack:
+        for client in clients:
+            await stack.enter_context(closing(client)).fill()
+            for load in changing:
+                await load.send(client, _WARM_UP_REQUESTS)
+        await asyncio.sleep(arguments.settle)
+        for title, loads in (("without changes", unchanged), ("with changing data", changing)):
+            if not loads:
+                continue
+            heads = [title, *(f"{client.name}, ms" for client in clients)]
+            heads += ["ratio"] * (len(clients) - 1)
+            print(f"\n| {' | '.join(heads)} |\n|{'---|' * len(heads)}", flush=True)
+            rows = []
+            for load in loads:
+                rows.append(await _measure_ms(load, clients, arguments))
+                _print_row(load.title, rows[-1])
+            columns = zip(*rows, strict=True)
+            _print_row("geometric mean", [geometric_mean(ms) if all(ms) else 0 for ms in columns])
+        for client in clients:
+            await client.check_stored()
+
+
+async def _measure_ms(
+    load: _Load, clients: Sequence[_Client], arguments: argparse.Namespace
+) -> list[float]:
+    """Return the processor time of one request on each server."""
+    times_s, turn = defaultdict(list), asyncio.Lock()
+
+    async def measure(client: _Client) -> None:
+        async with turn:
+            before_s = client.server_cpu_s()
+            await load.send(client, arguments.requests)
+        await asyncio.sleep(arguments.settle)
+        times_s[client].append(client.server_cpu_s() - before_s)
+
+    for number in range(arguments.rounds):
+        await asyncio.gather(*map(measure, reversed(clients) if number % 2 else clients))
+    return [1000 * fmean(times_s[client]) / arguments.requests for client in clients]
+
+
+def _print_row(title: str, times_ms: Sequence[float]) -> None:
+    # A very short run can stay below one tick of the kernel's counters.
+    ratios = [f"{times_ms[0] / other:.2f}" if other else "" for other in times_ms[1:]]
+    print(f"| {' | '.join([title, *(f'{ms:.2f}' for ms in times_ms), *ratios])} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,77 @@
+"""Runs the code of an earlier commit, so that a benchmark can measure it beside the working tree."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from attrs import frozen
+
+from tests.processes.cluster import ROOT, RunningCluster
+
+
+@frozen
+class Revision:
+    """A directory with the code of PennCloud, and the interpreter that runs it."""
+
+    name: str
+    code: Path
+    python: str = sys.executable
+
+    def run(self, *arguments: str, timeout_s: float | None = None) -> bytes:
+        """Run the interpreter, and return its output. Raises SystemExit if it fails."""
+        done = subprocess.run(
+            [self.python, *arguments],
+            # `python -m` looks in the working directory first.
+            cwd=self.code,
+            env={**os.environ, "PYTHONPATH": str(self.code)},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=timeout_s,
+            check=False,
+        )
+        if done.returncode:
+            output = (done.stdout + done.stderr).decode("utf-8", "replace")
+            raise SystemExit(f"{self.name}: python {' '.join(arguments)} failed:\n{output}")
+        return done.stdout
+
+    def penncloud(
+        self, cluster: RunningCluster, arguments: Sequence[str], timeout_s: float = 180
+    ) -> bytes:
+        """Run a command on a cluster, and return its output."""
+        data = f"--data={cluster.layout.root}"
+        return self.run("-m", "penncloud.cli", *arguments, data, timeout_s=timeout_s)
+
+
+WORKING_TREE: Final = Revision("working tree", ROOT)
+
+
+@contextmanager
+def checked_out(commit: str) -> Iterator[Revision]:
+    """Yield the code of a commit in a temporary directory. It uses the libraries of the working tree."""
+    try:
+        name = _git("rev-parse", "--short", "--verify", "--end-of-options", commit).decode().strip()
+        archive = _git("archive", name)
+    except (OSError, subprocess.CalledProcessError):
+        raise SystemExit(f"--against: git cannot read the commit {commit}") from None
+    with tempfile.TemporaryDirectory(prefix="penncloud-code-") as directory:
+        revision = Revision(name, Path(directory))
+        subprocess.run(["tar", "x", "-C", directory], input=archive, check=True)
+        if not (vendor := revision.code / "static/vendor").exists():
+            vendor.symlink_to(ROOT / "static/vendor")
+        # Otherwise each child process might have to compile what it imports.
+        revision.run("-m", "compileall", "-q", "penncloud")
+        imported = revision.run("-Pc", "import penncloud; print(penncloud.__file__)").decode()
+        if not imported.startswith(directory):
+            raise SystemExit(f"--against: the servers of {name} would import {imported}")
+        yield revision
+
+
+def _git(*arguments: str) -> bytes:
+    return subprocess.check_output(["git", *arguments], cwd=ROOT)
