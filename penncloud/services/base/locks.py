@@ -18,7 +18,7 @@ import msgspec
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import Layout, Row, json_of
+from penncloud.services.base.records import Layout, Row, json_of, valid_until
 
 MAX_LOCKS: Final = 500
 MAX_TIMEOUT_S: Final = 3600
@@ -172,6 +172,9 @@ class Locks:
         """Return the locks that have not expired, and the version of their cell."""
         stored, now = await self._row.read(LOCK_LIST), self._now()
         locks = stored.value or []
+        for lock in locks:
+            if lock.expires > now:
+                valid_until(lock.expires)
         return [lock for lock in locks if with_expired or lock.expires > now], stored.version
 
     async def _write(self, locks: list[Lock], version: int) -> None:

@@ -6,7 +6,8 @@ read from the store.
 
 So a cell can be as old as the `load` of its row. The view forgets everything when it changes the table, also
 if that fails, so an operation that is repeated after a Conflict sees the present state. Its user calls
-`forget` after waiting for anything else, such as a client.
+`forget` after waiting for anything else, such as a client. It also forgets when a `RowCache` computes a
+result through it, which must not be older than the stamps that the cache has read just before.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any, Final, TypeVar
 
 from attrs import define, field
 
-from penncloud.services.base.records import Column, Records, Row, Slot, Span
+from penncloud.services.base.records import Column, Records, Row, Slot, Span, current_reading
 from penncloud.store.table import (
     Cell,
     MutationResult,
@@ -50,7 +51,24 @@ class ReadAhead:
     def __init__(self, table: Table) -> None:
         self._table = table
         self._rows: dict[bytes, _Row] = {}
-        self.generation = 0  # how often it has forgotten
+        self._generation = 0
+        self._reading: object = (
+            None  # a computation that began before everything in `_rows` was read
+        )
+
+    @property
+    def generation(self) -> int:
+        """How often it has forgotten."""
+        self._usable()
+        return self._generation
+
+    def _usable(self) -> dict[bytes, _Row]:
+        """Return the rows, after forgetting them if they may be too old for the caller."""
+        reading = current_reading()
+        if reading is not None and reading is not self._reading:
+            self._reading = reading
+            self.forget()
+        return self._rows
 
     def keep(self, row: Row, *slots: Slot[Any]) -> None:
         """Read each cell of a row only once. `slots` have just been read."""
@@ -58,14 +76,14 @@ class ReadAhead:
         kept.cells.update((each.column.name, each.cell) for each in slots)
 
     def slot(self, row: Row, column: Column[_T]) -> Slot[_T] | None:
-        """Return a column if it has been read, also if its cell does not exist."""
+        """Return a column if it has been read, also if its cell does not exist. Use it for guesses."""
         kept = self._rows.get(row.name)
         if kept is None or column.name not in kept.cells:
             return None
         return Slot(column, kept.cells[column.name])
 
     def page(self, row: Row, span: Span[_K, _T]) -> Records[_K, _T] | None:
-        """Return the cells that were loaded for a span."""
+        """Return the cells that were loaded for a span. Use them for guesses."""
         kept = self._rows.get(row.name)
         page = None if kept is None else kept.pages.get((span.start, span.stop))
         return None if page is None else Records(span, page.cells, page.more)
@@ -77,15 +95,15 @@ class ReadAhead:
 
         Return whether anything new was loaded. Nothing is if it is too much to be read at one moment.
         """
-        kept = self._rows.get(row.name) or _Row()
+        kept = self._usable().get(row.name) or _Row()
         missing = [each.name for each in columns if each.name not in kept.cells]
         wanted = {(span.start, span.stop): limit for span, limit in limits.items()}
         if len(missing) > MAX_GET_CELLS or not (missing or wanted.keys() - kept.pages.keys()):
             return False
-        generation = self.generation
+        generation = self._generation
         ranges = [Range(start, stop, limit) for (start, stop), limit in wanted.items()]
         cells, pages = await self._table.get_with_ranges(row.name, missing, ranges)
-        is_outdated = generation != self.generation or self._rows.get(row.name, kept) is not kept
+        is_outdated = generation != self._generation or self._rows.get(row.name, kept) is not kept
         if is_outdated or sum(cell.size for cell in cells if cell) >= MAX_SCAN_BYTES:
             return False
         self._rows[row.name] = kept
@@ -96,12 +114,12 @@ class ReadAhead:
     def forget(self) -> None:
         """Read everything from the store again, also what is being loaded."""
         self._rows = {}
-        self.generation += 1
+        self._generation += 1
 
     # Table
 
     async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
-        kept = self._rows.get(row)
+        kept = self._usable().get(row)
         if kept is not None and col in kept.cells:
             return kept.cells[col]
         cell = await self._table.get(row, col, deadline_s=deadline_s)
@@ -117,7 +135,7 @@ class ReadAhead:
         max_value: int | None = None,
         deadline_s: float | None = None,
     ) -> list[Cell | None]:
-        known = self._rows[row].cells if row in self._rows else {}
+        known = self._rows[row].cells if row in self._usable() else {}
         if max_value is None and all(col in known for col in cols):
             return [known[col] for col in cols]
         return await self._table.get_many(row, cols, max_value=max_value, deadline_s=deadline_s)
@@ -146,7 +164,7 @@ class ReadAhead:
         max_value: int | None = None,
         deadline_s: float | None = None,
     ) -> Page:
-        if row in self._rows and stop and not reverse and max_value is None:
+        if row in self._usable() and stop and not reverse and max_value is None:
             for (first, end), page in self._rows[row].pages.items():
                 if first <= start < end and stop <= end:
                     cells = tuple(cell for cell in page.cells if start <= cell.col < stop)

@@ -9,6 +9,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Lock
+from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.files.contents.photo_sizes import PhotoSizes, Size, is_photo
 from penncloud.services.files.history.recent import trim_logs
@@ -84,6 +85,7 @@ class Files:
         async def read(owner: str) -> None:
             sizes.update(await PhotoSizes(self.tree(owner)).get(by_owner[owner]))
             if any(each.id not in sizes for each in by_owner[owner]):
+                valid_until(0)  # The request can be lost.
                 await self.trees.storage.common.jobs.report_change(INDEXING, owner)
 
         await gather(map(read, by_owner))

@@ -1,17 +1,15 @@
 """The ETag of a root with shares, and what purging a folder costs at two sizes."""
 
-from math import inf
-
 from twisted.internet.defer import Deferred
-from twisted.internet.task import Clock
 
-from penncloud.services.files.shares import shared_etags
+from penncloud.services.base.records import RowCache
+from penncloud.services.files.home.places import OWNERS_PER_READ
 from penncloud.services.files.tree.cells import entry_column
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.store.table import DeleteCell, InvalidRequest
 from tests.harness.clouds import cloud_on
-from tests.harness.memory_table import SCANS, WRITES, MemoryTable
+from tests.harness.memory_table import SCANS, WRITES
 from tests.services.files.case import ROW, FilesCase
 
 
@@ -41,7 +39,7 @@ class RootEtagTests(FilesCase):
 
     def etag(self):
         """Return the ETag of bob's root. A server that has not read it before must give the same."""
-        etag = self.run_now(self.bob.root()).etag
+        [etag] = {self.run_now(self.bob.root()).etag for _ in range(3)}
         other = cloud_on(self.world.table, self.world.environment).files.home("bob")
         self.assertEqual(etag, self.run_now(other.root()).etag)
         return etag
@@ -87,54 +85,27 @@ class RootEtagTests(FilesCase):
                 self.assertEqual(self.run_now(grants.rights("files", {owner: items}, user)), singly)
 
 
-class WatchedRootEtagTests(RootEtagTests):
-    """The same with so many owners that they are watched."""
+class ManyOwnersEtagTests(RootEtagTests):
+    """The same with more owners than are read together, and without notifications of the store."""
 
     def setUp(self):
         super().setUp()
-        self.patch(shared_etags, "MAX_READ_OWNERS", 0)
-
-    def test_change_during_the_read_is_not_missed(self):
-        etags = shared_etags.SharedEtags(self.world.table, self.world.environment.reactor)
-        versions = iter("123")
-
-        async def read(mounts):
-            version = next(versions)
-            if version == "1":
-                await self.home.create_file(ROOT, "f", b"1")
-            return {"id": (version, inf)}
-
-        polls = [self.run_now(etags.get("bob", {"id": "ann"}, read, 0))["id"][0] for _ in range(3)]
-        self.assertEqual(polls, ["1", "2", "2"])
-
-    def test_nothing_is_remembered_until_the_watches_are_established(self):
         self.world.table.is_silent = True
-        clock, versions = Clock(), iter("12")
-        etags = shared_etags.SharedEtags(self.world.table, clock)
-
-        async def read(mounts):
-            return {"id": (next(versions), inf)}
-
-        first = Deferred.fromCoroutine(etags.get("bob", {"id": "ann"}, read, 0))
-        clock.advance(1)
-        self.assertEqual(self.successResultOf(first), {"id": ("1", inf)})
-        self.assertEqual(self.run_now(etags.get("bob", {"id": "ann"}, read, 0)), {"id": ("2", inf)})
-
-    def test_watches_and_etags_are_bounded(self):
-        table, reads = MemoryTable(), []
-        etags = shared_etags.SharedEtags(table, Clock(), max_watched_owners=1, max_etags=2)
-
-        async def read(mounts):
-            reads.append(mounts)
-            return dict.fromkeys(mounts, ("1", inf))
-
-        for user, owner in [("bob", "ann"), *[(each, "carl") for each in ("a", "a", "b", "a")]]:
-            self.run_now(etags.get(user, {"id": owner}, read, 0))
-        self.assertEqual(len(reads), 4)
-        self.assertEqual([row for row in table.watched_rows() if row.endswith(b"/ann")], [])
+        for number in range(OWNERS_PER_READ):
+            self.run_now(self.cloud.accounts.create(name := f"aa{number}", "a good password"))
+            folder = self.run_now(self.world.files.home(name).create_folder(ROOT, name))
+            self.run_now(self.world.files.shares(name).share(folder, "bob", can_edit=False))
 
 
 class ReadAheadTests(FilesCase):
+    def test_cache_keeps_nothing_that_was_read_before_its_stamps(self):
+        cache = RowCache(self.world.table, 10_000, self.world.environment.now)
+        ahead = self.world.files.for_request().home("ann")
+        self.run_now(cache.get("f", lambda: self.home.find(ROOT, "f")))
+        self.run_now(ahead.read_ahead(["f"], UPLOAD))
+        file = self.run_now(self.home.create_file(ROOT, "f", b"1"))
+        self.assertEqual(self.run_now(cache.get("f", lambda: ahead.find(ROOT, "f"))), file)
+
     def test_right_that_ends_during_an_upload_is_noticed(self):
         cloud = self.world.cloud
         for name in ("ann", "bob"):

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files.shares.shared_etags import MAX_READ_OWNERS
+from penncloud.services.files.home.places import OWNERS_PER_READ
 from penncloud.services.files.tree.entries import ROOT, Denied, Entry, NoSuchEntry
 from penncloud.web.core.forms import Form
 from penncloud.web.nextcloud._share_fields import ShareFields
@@ -70,7 +70,7 @@ class ExpiryTests(TermsCase):
             await home.confirm_share(entry_id)
 
     async def test_remembered_etag_of_the_root_changes_at_the_expiry(self):
-        for number in range(MAX_READ_OWNERS):
+        for number in range(OWNERS_PER_READ):
             await self.cloud.accounts.create(name := f"owner{number}", PASSWORD)
             folder = await self.cloud.files.home(name).create_folder(ROOT, name)
             await self.cloud.files.shares(name).share(folder, "bob", can_edit=False)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import math
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import suppress
@@ -25,7 +24,6 @@ from penncloud.services.files.home.teams import Team, Teams
 from penncloud.services.files.home.transfers import Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload
-from penncloud.services.files.shares.shared_etags import Etags
 from penncloud.services.files.tree.aside import find_aside
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -110,9 +108,9 @@ class Home:
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
 
-        This takes two reads, and those of `shared_etags`. `lookup` also returns its time.
+        This takes two reads, and those of `Places.shared_etags`. `lookup` also returns its time.
         """
-        root, etags = await both(self._own.root(), self._shared_etags())
+        root, etags = await both(self._own.root(), self._places.shared_etags())
         if not etags:
             return root
         digest = hashlib.sha256(repr((root.tree_version, etags)).encode()).digest()
@@ -517,23 +515,6 @@ class Home:
         except NoSuchEntry:
             return None
         return place.seen_in_root(await place.tree.with_size(original), entry.name)
-
-    async def _shared_etags(self) -> Sequence[str]:
-        """Return the ETags of everything that is shared with the user, as the user sees them."""
-        places = Places(self._own, self._trees.direct)
-
-        async def read(mounts: Mapping[str, str]) -> Etags:
-            shared = await places.read_shared(mounts)
-            # With the right, because sync clients protect what the user may only read.
-            etags = dict.fromkeys(mounts, ("", math.inf))
-            for each, (place, entry) in shared.items():
-                etag = place.seen(entry).etag + ("" if place.can_edit else " read-only")
-                etags[each] = " ".join((etag, *place.denied)), place.access.next_expiry
-            return etags
-
-        mounts = await self._own.mounts()
-        etags = await self._trees.memory.shared_etags.get(self._user, mounts, read, self._own.now())
-        return [etag for _, (etag, _) in sorted(etags.items()) if etag]
 
 
 def share_of(entry: Entry) -> str:

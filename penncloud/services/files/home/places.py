@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import groupby
 from typing import Final, Generic, cast
 
 import msgspec
 from attrs import evolve, field, frozen
 
+from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right
 from penncloud.services.files.home.trees import Trees
@@ -46,6 +48,8 @@ from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import Access, Terms
 
 SEPARATOR: Final = ":"
+# The ETags of so many owners are kept together, and read again when one of them changes something.
+OWNERS_PER_READ: Final = 8
 
 
 @frozen
@@ -207,6 +211,30 @@ class Places:
             for shared, entry in found.items()
             if (access := accesses[tree.user, shared]).right
         }
+
+    async def shared_etags(self) -> list[str]:
+        """Return the ETags of everything that is shared with the user, in the order of the ids."""
+        by_owner = defaultdict(list)
+        for entry_id, owner in (await self.own.mounts()).items():
+            by_owner[owner].append((entry_id, owner))
+        direct, cache = Places(self.own, self._trees.direct), self._trees.memory.shared_etags
+        parts = [
+            tuple(mount for owner in owners for mount in by_owner[owner])
+            for owners in chunks(sorted(by_owner), OWNERS_PER_READ)
+        ]
+        found = await gather(
+            cache.get((self.own.user, each), partial(direct._read_etags, dict(each)))
+            for each in parts
+        )
+        return [etag for _, etag in sorted(pair for each in found for pair in each.items())]
+
+    async def _read_etags(self, mounts: Mapping[str, str]) -> dict[str, str]:
+        etags = {}
+        for entry_id, (place, entry) in (await self.read_shared(mounts)).items():
+            # With the right, because sync clients protect what the user may only read.
+            etag = place.seen(entry).etag + ("" if place.can_edit else " read-only")
+            etags[entry_id] = " ".join((etag, *place.denied))
+        return etags
 
     async def mounted(self) -> list[tuple[Place[Read], Entry]]:
         """Return what others share with the user, as the user sees it in the root."""

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Self
+from collections.abc import Hashable, Mapping
+from typing import Final, Self
 
 from attrs import field, frozen
 
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.base.read_ahead import ReadAhead
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.common import Common
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.shares.shared_entries import SharedEntries
-from penncloud.services.files.shares.shared_etags import SharedEtags
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.path_hints import PathHints
@@ -23,13 +24,16 @@ from penncloud.services.files.tree.tree import Storage, Tree
 from penncloud.services.identity.accounts import ACCOUNT, Account
 from penncloud.services.identity.rows import USER_ROWS
 
+MAX_ETAG_BYTES: Final = 16 * 1024 * 1024
+_ETAG_BYTES: Final = 300
+
 
 @frozen
 class Memory:
     """The caches that all requests of a process share."""
 
     names: NameSearch
-    shared_etags: SharedEtags
+    shared_etags: RowCache[Hashable, Mapping[str, str]]
     shared_entries: SharedEntries = field(factory=SharedEntries)
     hints: PathHints = field(factory=PathHints)
 
@@ -51,9 +55,12 @@ class Trees:
         """Return the trees of a process."""
         table, environment = common.table, common.environment
         saves, blobs = CombinedSaves(table, environment.reactor), Blobs(table, environment)
+        etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
+            table, MAX_ETAG_BYTES, environment.now, lambda found: _ETAG_BYTES * len(found)
+        )
         return cls(
             Storage(common, saves, table, blobs, common.grants, common.quotas),
-            Memory(NameSearch(environment.run_in_thread), SharedEtags(table, environment.reactor)),
+            Memory(NameSearch(environment.run_in_thread), etags),
         )
 
     def for_request(self, account: Account | None = None) -> Trees:

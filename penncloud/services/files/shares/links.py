@@ -18,7 +18,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.migrations import Migration
-from penncloud.services.base.records import MARK, TEXT, RowKind, json_of
+from penncloud.services.base.records import MARK, TEXT, RowKind, json_of, valid_until
 from penncloud.services.base.rights import Checked, Level, Read, Right
 from penncloud.services.files.tree.entries import VISITOR, Denied, Entry, FilesError, NoSuchEntry
 from penncloud.services.files.tree.rows import FILE_ROWS
@@ -81,6 +81,8 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
         return last_day_of(self.expires)
 
     def has_expired(self, now: float) -> bool:
+        if self.expires is not None and self.expires > now:
+            valid_until(self.expires)
         return self.expires is not None and self.expires <= now
 
     def lifts_limit_of(self, old: Link) -> bool:
