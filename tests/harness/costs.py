@@ -34,6 +34,10 @@ class CountingTable(MemoryTable):
         self.count(page.cells)
         return page
 
+    async def row_stamps(self, *args, **options):
+        self.count([])
+        return await MemoryTable.row_stamps(self, *args, **options)
+
     async def _read_cells(self, *args):
         page = await MemoryTable._read_cells(self, *args)
         self.count(page.cells)
@@ -46,7 +50,7 @@ def count_reads(table, *prefixes):
 
     def count(request, answer):
         if request.row.startswith(prefixes):
-            cells = bool(answer) if request.kind == "get" else len(answer.cells)
+            cells = bool(answer) if request.kind == "get" else len(getattr(answer, "cells", ()))
             reads.update(requests=1, cells=cells)
 
     table.after(READS, count)

@@ -70,6 +70,11 @@ class UnreliableTable(MemoryTable):
         await self._wait(row)
         return await MemoryTable.get_with_ranges(self, row, *args, **kwargs)
 
+    async def row_stamps(self, rows: Sequence[bytes], **kwargs: Any) -> list[int]:
+        for row in rows:
+            await self._wait(row)
+        return await MemoryTable.row_stamps(self, rows, **kwargs)
+
     async def delete(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> bool:
         self._check_row_available(row)
         return await MemoryTable.delete(self, row, col)

@@ -72,10 +72,14 @@ class TableContract(TestCase):
         self.assertIsNone(await self.table.get(b"missing", b"c"))
         self.assertFalse(await self.table.delete(b"missing", b"c"))
 
+    async def _wait_for_tablets(self, rows) -> None:
+        for row in rows:
+            await self.table.get(row, b"c")
+
     async def test_stamps_change_with_their_row(self) -> None:
         """Each change gives a stamp that the row never had, also if the cells are as before."""
         rows = [b"stamped/a;%\r\n", b"stamped/b"]
-        await self.table.get_many(rows[0], [b"c"])
+        await self._wait_for_tablets(rows)
         seen = [await self.table.row_stamps(rows)]
         for change in (PutCell(b"c", b"1"), AddToCell(b"c", 1), DeleteCell(b"c")):
             await self.table.mutate(rows[0], [change])
@@ -85,7 +89,7 @@ class TableContract(TestCase):
 
     async def test_stamps_of_any_number_of_rows(self) -> None:
         rows = [b"%0*d" % (MAX_ROW_BYTES, number) for number in range(600)]
-        await self.table.put(rows[0], b"c", b"")
+        await self._wait_for_tablets(rows)
         before = await self.table.row_stamps(rows)
         await self.table.put(rows[500], b"c", b"")
         now = await self.table.row_stamps(rows)

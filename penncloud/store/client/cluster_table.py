@@ -5,7 +5,8 @@ the new primary if there is one. All attempts of a mutation have the same reques
 once.
 
 A server replies in the order of the requests. So reads, mutations and the chunks of blobs have separate
-connections: a read does not wait for the disk, and a web page does not wait for an upload.
+connections: a read does not wait for the disk, and a web page does not wait for an upload. A server
+in this process is called directly.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from attrs import define
-from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.defer import CancelledError, Deferred, DeferredList
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.task import LoopingCall, deferLater
 
@@ -35,6 +36,7 @@ from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.single_gets import get_singly
 from penncloud.store.client.watches import Watches
 from penncloud.store.placement.tablets import TabletMap
+from penncloud.store.server.local import LocalStorage
 from penncloud.store.table import (
     BLOB_ROWS,
     PAGE_CELLS,
@@ -45,6 +47,7 @@ from penncloud.store.table import (
     check_cell_name,
     check_scan,
 )
+from penncloud.store.wire.limits import MAX_HEADER_BYTES, MAX_STAMP_ROWS
 from penncloud.store.wire.messages import (
     Busy,
     Cells,
@@ -55,9 +58,12 @@ from penncloud.store.wire.messages import (
     Moved,
     Mutation,
     Ok,
+    Read,
     Reply,
+    RequestId,
     Scan,
     ScanTablet,
+    Stamps,
     TraceId,
     Unknown,
     Value,
@@ -139,7 +145,7 @@ class ClusterTable(ReadMethods, MutationMethods):
 
     async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
         check_cell_name(row, col)
-        reply = await self._request(row, encode_parts(Get(row, col)), deadline_s)
+        reply = await self._request(row, Get(row, col), deadline_s)
         if isinstance(reply, Missing):
             return None
         if isinstance(reply, Value):
@@ -147,7 +153,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         raise unexpected(reply)
 
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
-        reply = await self._request(request.row, encode_parts(request), deadline_s)
+        reply = await self._request(request.row, request, deadline_s)
         if isinstance(reply, Error) and reply.code in ("COMMAND", "LINE"):
             return await get_singly(self, self._reactor, request, _timeout_s(deadline_s))
         return expect_page(reply)
@@ -165,11 +171,39 @@ class ClusterTable(ReadMethods, MutationMethods):
     ) -> Page:
         check_scan(row, limit)
         request = Scan(row, start, stop, limit, reverse, max_value)
-        page = expect_page(await self._request(row, encode_parts(request), deadline_s))
+        page = expect_page(await self._request(row, request, deadline_s))
         if page.more and len(page.cells) >= PAGE_CELLS:
             # It is part of a long scan.
             await self._environment.give_way()
         return page
+
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        by_server: dict[str, list[bytes]] = {}
+        for row in rows:
+            by_server.setdefault(self._locator.last_known_primary(row), []).append(row)
+        parts = [part for each in by_server.values() for part in _lines_of(each)]
+        if len(parts) == 1:
+            return await self._stamps(parts[0], deadline_s)
+        asked = [Deferred.fromCoroutine(self._stamps(each, deadline_s)) for each in parts]
+        outcomes: list[Any] = await DeferredList(asked, consumeErrors=True)
+        found: dict[bytes, int] = {}
+        for part, (has_succeeded, outcome) in zip(parts, outcomes, strict=True):
+            if not has_succeeded:
+                outcome.raiseException()
+            found.update(zip(part, outcome, strict=True))
+        return [found[row] for row in rows]
+
+    async def _stamps(self, rows: Sequence[bytes], deadline_s: float | None) -> list[int]:
+        reply = await self._request(rows[0], Stamps(tuple(rows)), deadline_s)
+        if isinstance(reply, Ok):
+            if not all(reply.sums):
+                self._locator.invalidate(older_than_s=SLOW_REQUEST_S)
+            return list(reply.sums)
+        if isinstance(reply, Error) and reply.code == "COMMAND":  # a server of version 0.4
+            return [0] * len(rows)
+        raise unexpected(reply)
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         return self._watches.watch(row, callback)
@@ -200,7 +234,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         An empty row is the start of the tablet. Values are truncated to `max_value` bytes.
         """
         request = ScanTablet(tablet, row, col, limit, max_value)
-        reply = await self._request(tablet, encode_parts(request), deadline_s)
+        reply = await self._request(tablet, request, deadline_s)
         if not isinstance(reply, Cells):
             raise unexpected(reply)
         return reply
@@ -210,25 +244,21 @@ class ClusterTable(ReadMethods, MutationMethods):
     async def _mutate(self, request: Mutation, deadline_s: float | None) -> Reply:
         session = self._sessions.acquire()
         try:
-            parts = (encode_request(session.next_id()), *encode_parts(request))
-            return await self._request(request.row, parts, deadline_s, is_mutation=True)
+            return await self._request(request.row, request, deadline_s, session.next_id())
         finally:
             self._sessions.release(session)
 
     async def _request(
         self,
         target: bytes | int,
-        parts: tuple[bytes, ...],
+        request: Read | Mutation,
         deadline_s: float | None,
-        *,
-        is_mutation: bool = False,
+        request_id: RequestId | None = None,
     ) -> Reply:
-        """Send an encoded request until there is a final reply. Raises Unavailable at the deadline.
+        """Send a request until there is a final reply. Raises Unavailable at the deadline.
 
-        `target` is the row, or the id of the tablet.
+        `target` is the row, or the id of the tablet. Mutations have a `request_id`.
         """
-        if trace_id := tracing.current_id():
-            parts = (encode_request(TraceId(trace_id.encode())), *parts)
         timeout_s = _timeout_s(deadline_s)
         now = self._reactor.seconds()
         deadline = now + timeout_s
@@ -240,7 +270,7 @@ class ClusterTable(ReadMethods, MutationMethods):
                 raise Unavailable(f"{reason} within {timeout_s:g} s")
             pause_s = 0.0
             try:
-                reply = await self._attempt(target, parts, now, deadline, is_mutation)
+                reply = await self._attempt(target, request, request_id, now, deadline)
             except DeferredTimeout:
                 now = self._reactor.seconds()
                 continue
@@ -269,10 +299,10 @@ class ClusterTable(ReadMethods, MutationMethods):
     async def _attempt(
         self,
         target: bytes | int,
-        parts: tuple[bytes, ...],
+        request: Read | Mutation,
+        request_id: RequestId | None,
         now: float,
         deadline: float,
-        is_mutation: bool,
     ) -> Reply:
         """Send a request once. Raises DeferredTimeout, Disconnected, RpcBusy, Unavailable."""
         address = self._locator.last_known_primary(target) if self._locator.is_valid else ""
@@ -282,7 +312,9 @@ class ClusterTable(ReadMethods, MutationMethods):
             if self._is_stopped:
                 raise Unavailable("the client has been stopped")
             now = self._reactor.seconds()
-        reply = self._connection(address, target, is_mutation).request(*parts)
+        reply = self._send(address, target, request, request_id)
+        if type(reply) is not Deferred:  # `isinstance` is slow for its abstract base class.
+            return reply  # type: ignore[return-value]
         attempt = _Attempt(target, address, now, deadline, reply)
         self._attempts[attempt] = None
         if not self._primary_check.running:
@@ -295,6 +327,19 @@ class ClusterTable(ReadMethods, MutationMethods):
             raise attempt.error or cancelled from None
         finally:
             del self._attempts[attempt]
+
+    def _send(
+        self, address: str, target: bytes | int, request: Any, request_id: RequestId | None
+    ) -> Reply | Deferred[Reply]:
+        neighbours = self._environment.local_servers
+        if neighbours is not None and (local := neighbours.find(address, LocalStorage)):
+            return local.read(request) if request_id is None else local.mutate(request, request_id)
+        parts = encode_parts(request)
+        if request_id is not None:
+            parts = (encode_request(request_id), *parts)
+        if trace_id := tracing.current_id():
+            parts = (encode_request(TraceId(trace_id.encode())), *parts)
+        return self._connection(address, target, request_id is not None).request(*parts)
 
     def _time_out_at(self, moment: float) -> None:
         """Move the timer. Infinity stops it."""
@@ -346,6 +391,13 @@ class ClusterTable(ReadMethods, MutationMethods):
             if attempt in self._attempts and address not in ("", attempt.address):
                 reason = f"{attempt.address} does not reply and is no longer primary"
                 attempt.abandon(Disconnected(reason))
+
+
+def _lines_of(rows: list[bytes]) -> list[list[bytes]]:
+    """Divide rows so that each part fits into a STAMPS, even if all bytes are percent-encoded."""
+    longest_field = 3 * max(map(len, rows)) + 1
+    count = max(min((MAX_HEADER_BYTES - len("STAMPS")) // longest_field, MAX_STAMP_ROWS), 1)
+    return [rows[at : at + count] for at in range(0, len(rows), count)]
 
 
 def _timeout_s(deadline_s: float | None) -> float:

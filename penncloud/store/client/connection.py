@@ -20,8 +20,9 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.tls import Roles
 from penncloud.rpc.endpoints import connect, internal_endpoint
 from penncloud.rpc.errors import Disconnected, RpcBusy
-from penncloud.store.wire.messages import Changed, Malformed, Reply
+from penncloud.store.wire.messages import Changed, Malformed, Reply, Request
 from penncloud.store.wire.replies import ReplyDecoder
+from penncloud.store.wire.requests import encode_parts
 
 CONNECT_TIMEOUT_S: Final = 2.0
 # The connection is aborted if a reply is due and the server sends nothing for this long.
@@ -79,6 +80,10 @@ class ServerConnection:
         if not self._in_flight:
             return False
         return bool(self._queue or self._reactor.seconds() - self._silent_since_s > STALLED_S)
+
+    def send(self, request: Request) -> Deferred[Reply]:
+        """Like `request`, for one that is not encoded yet."""
+        return self.request(*encode_parts(request))
 
     def request(self, *parts: bytes) -> Deferred[Reply]:
         """Send an encoded request, with its prefixes such as RQID, and fire with its reply.

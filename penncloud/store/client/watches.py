@@ -8,6 +8,7 @@ server share a connection, so that notifications do not wait behind large replie
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from attrs import define, field
@@ -21,9 +22,9 @@ from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection
 from penncloud.store.client.locator import TabletLocator
+from penncloud.store.server.local import LocalStorage, LocalWatcher
 from penncloud.store.table import Unavailable
 from penncloud.store.wire.messages import Changed, Ok, Unwatch, Watch
-from penncloud.store.wire.requests import encode_request
 
 REQUEST_TIMEOUT_S: Final = 5.0
 RETRY_S: Final = 0.2
@@ -73,7 +74,7 @@ class Watches:
         self._reactor = environment.reactor
         self._locator = locator
         self._rows: dict[bytes, _WatchedRow] = {}
-        self._connections: dict[str, ServerConnection] = {}
+        self._connections: dict[str, ServerConnection | LocalWatcher] = {}
         self._renewal = LoopingCall(self._renew)
         self._renewal.clock = self._reactor
 
@@ -106,7 +107,7 @@ class Watches:
         watched.task.cancel()
         connection = self._connections.get(watched.address)
         if connection is not None and connection.is_connected:
-            reply = connection.request(encode_request(Unwatch(watched.row)))
+            reply = connection.send(Unwatch(watched.row))
             reply.addErrback(lambda failure: failure.trap(Disconnected, RpcBusy) and None)
 
     def stop(self) -> None:
@@ -165,21 +166,28 @@ class Watches:
 
     async def _send_watch(self, address: str, row: bytes) -> int:
         """Watch the row at this server and return the current version."""
-        connection = self._connections.get(address)
-        if connection is None:
-            connection = self._connections[address] = ServerConnection(
-                self._environment,
-                address,
-                ("storage",),
-                on_change=self._changed,
-                on_lost=lambda: self._connection_lost(address),
-            )
-        request = connection.request(encode_request(Watch(row)))
+        request = self._connection(address).send(Watch(row))
         request.addTimeout(REQUEST_TIMEOUT_S, self._reactor)
         reply = await request
         if not isinstance(reply, Ok):
             raise Unavailable(f"{address} does not accept the watch: {reply}")
         return reply.version
+
+    def _connection(self, address: str) -> ServerConnection | LocalWatcher:
+        known = self._connections.get(address)
+        if known is not None and known.is_connected:
+            return known
+        neighbours = self._environment.local_servers
+        on_lost = partial(self._connection_lost, address)
+        if neighbours is not None and (local := neighbours.find(address, LocalStorage)):
+            self._connections[address] = LocalWatcher(local, self._changed, on_lost)
+            if known is not None:
+                known.close()
+        elif not isinstance(known, ServerConnection):
+            self._connections[address] = ServerConnection(
+                self._environment, address, ("storage",), on_change=self._changed, on_lost=on_lost
+            )
+        return self._connections[address]
 
     def _retry_s(self) -> float:
         """Return a random pause, so that clients do not reconnect at the same time."""

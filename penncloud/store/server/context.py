@@ -17,6 +17,7 @@ from penncloud.store.server.proposals import Proposals
 from penncloud.store.server.quarantine import Quarantine
 from penncloud.store.server.replica_metadata import ReplicaMetadataFile
 from penncloud.store.server.space import DiskSpace
+from penncloud.store.server.stamps import RowStamps
 from penncloud.store.server.watches import Watches
 
 
@@ -33,6 +34,7 @@ class ServerContext:
     space: DiskSpace
     options: Options = field(factory=Options)
     watches: Watches = field(factory=Watches)
+    stamps: RowStamps = field(factory=RowStamps)
     # Set while the server starts.
     log_writer: LogWriter = field(init=False)
     incarnation: int = field(default=0, init=False)

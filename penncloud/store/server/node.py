@@ -16,6 +16,7 @@ from penncloud.platform.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
 from penncloud.platform.listening import listen_internal, port_of
+from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.protocol import Calls, Hooks
 from penncloud.rpc.registration import Assign, Registration, identity, new_incarnation
 from penncloud.rpc.server import RpcServerFactory
@@ -32,6 +33,7 @@ from penncloud.store.server.context import ServerContext
 from penncloud.store.server.dedup import CorruptTable
 from penncloud.store.server.factory import KeyValueFactory
 from penncloud.store.server.lifecycle import ReplicaLifecycle
+from penncloud.store.server.local import LocalStorage
 from penncloud.store.server.maintenance import Maintenance
 from penncloud.store.server.metrics import StorageCollector, export
 from penncloud.store.server.peers import Peers
@@ -42,6 +44,7 @@ from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.router import RequestRouter
 from penncloud.store.server.space import DiskSpace, default_reserve_bytes
 from penncloud.store.server.splitter import Splitter
+from penncloud.store.server.stamps import RowStamps
 from penncloud.store.shared_port import SharedPortFactory
 
 # Limits for the steps of an orderly stop: until other members are primary, until requests are answered and
@@ -111,6 +114,7 @@ class StorageNode:
             quarantine,
             DiskSpace(role.id, disk, options.reserve_bytes),
             _replication_options(cluster),
+            stamps=RowStamps(1 + int.from_bytes(environment.entropy(7))),
         )
         self._replicas = Replicas(context)
         self._lifecycle = ReplicaLifecycle(context, self._replicas)
@@ -123,6 +127,7 @@ class StorageNode:
         self._connections = KeyValueFactory(
             clock, self._router, role.pipeline_depth, slow_s=role.slow_s
         )
+        self._local = LocalStorage(clock, self._router, role.slow_s)
         self._assignment: AssignmentFile | None = None
         self._assignment_lock = DeferredLock()
         self._rpc: RpcServerFactory | None = None
@@ -164,6 +169,7 @@ class StorageNode:
     def reload(self, role: config.Role) -> frozenset[str]:
         """See `taps._service.Node`."""
         self._connections.set_slow_s(role.slow_s)
+        self._local.slow_s = role.slow_s
         return frozenset(("log_slower_ms",))
 
     # -- start and stop -----------------------------------------------------------------------
@@ -217,6 +223,9 @@ class StorageNode:
         self._listening = await listen_internal(
             environment, self._role.host, self._role.port, factory, RPC_ROLES | KEY_VALUE_ROLES
         )
+        if environment.local_servers is not None:
+            address = address_text(self._role.public_host, self.port)
+            environment.local_servers.add(address, self._local)
 
     async def stop(self) -> None:
         """Hand over to other members, answer all requests, and close the files."""
@@ -225,6 +234,8 @@ class StorageNode:
         if self._registration is not None and self._replicas.hand_over():
             await _wait(clock, HAND_OVER_TIMEOUT_S, lambda: not self._replicas.hand_over())
         self._router.is_stopping = True
+        if self._environment.local_servers is not None:
+            self._environment.local_servers.remove(self._local)
         if self._listening is not None:
             await maybeDeferred(self._listening.stopListening)
         if self._registration is not None:
@@ -232,6 +243,7 @@ class StorageNode:
         self._backup.stop()
         await _wait(clock, ANSWER_TIMEOUT_S, lambda: not self._replicas.in_flight)
         self._replicas.stop()
+        self._local.stop()
         idle = self._context.log_writer.when_idle()
         await idle.addTimeout(DISK_TIMEOUT_S, clock, self._disk_timed_out)
         self._context.transfers.stop()

@@ -7,7 +7,7 @@ the row wait for the read.
 While one of the limits below is reached, no further requests are read, so TCP makes the client wait.
 
 Without the order within a row, a `GET` directly behind a `PUTV` would return the old value: linearizability
-allows that, but clients do not expect it. Other rows are not delayed, and `SCANT` takes no part.
+allows that, but clients do not expect it. Other rows are not delayed, and `SCANT` and `STAMPS` take no part.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ from penncloud.store.wire.messages import (
     RequestId,
     Scan,
     ScanTablet,
+    Stamps,
     TraceId,
     Unwatch,
     Watch,
@@ -311,14 +312,8 @@ class KeyValueProtocol(LineReceiver):
 
     def _route(self, request: Any) -> ReadResult:
         match request:
-            case Get():
-                return self._router.get(request)
-            case GetMany():
-                return self._router.get_many(request)
-            case Scan():
-                return self._router.scan(request)
-            case ScanTablet():
-                return self._router.scan_tablet(request)
+            case Get() | GetMany() | Stamps() | Scan() | ScanTablet():
+                return self._router.read(request)
             case Watch(row):
                 return self._watches.watch(row)
             case Unwatch(row):
@@ -382,13 +377,7 @@ class KeyValueProtocol(LineReceiver):
     def _log_slow(self, kind: type, trace_id: str, started_at: float, reply: Reply) -> None:
         duration_s = self._clock.seconds() - started_at
         if duration_s >= self.slow_s:
-            with tracing.context(trace_id):
-                self.log.info(
-                    "{kind} took {ms} ms: {reply}",
-                    kind=kind.__name__,
-                    ms=round(duration_s * 1000),
-                    reply=type(reply).__name__,
-                )
+            log_slow(kind, trace_id, duration_s, reply)
 
     def _send(self) -> bool:
         """Write all replies that are due, unless the client does not read. Return whether there were any."""
@@ -418,6 +407,16 @@ class KeyValueProtocol(LineReceiver):
         if data:
             transport: Any = self.transport
             transport.write(data)
+
+
+def log_slow(kind: type, trace_id: str, duration_s: float, reply: Reply) -> None:
+    with tracing.context(trace_id):
+        KeyValueProtocol.log.info(
+            "{kind} took {ms} ms: {reply}",
+            kind=kind.__name__,
+            ms=round(duration_s * 1000),
+            reply=type(reply).__name__,
+        )
 
 
 def _must_wait(call: _Call, earlier: list[_Call]) -> bool:

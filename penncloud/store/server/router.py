@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
+
+from twisted.internet.defer import Deferred, gatherResults
 
 from penncloud.store.lsm.errors import TabletDamaged
 from penncloud.store.placement.tablets import row_hash
@@ -23,10 +26,12 @@ from penncloud.store.wire.messages import (
     Moved,
     Mutation,
     Ok,
+    Read,
     Reply,
     RequestId,
     Scan,
     ScanTablet,
+    Stamps,
     Unwatch,
     Watch,
 )
@@ -55,6 +60,13 @@ class RequestRouter:
         self.is_stopping = False
         # Number of requests since the start, by kind.
         self.counts = {"get": 0, "mutate": 0, "scan": 0}
+        self._reads: dict[type[Read], Callable[[Any], ReadResult]] = {
+            Get: self.get,
+            GetMany: self.get_many,
+            Scan: self.scan,
+            ScanTablet: self.scan_tablet,
+            Stamps: self.stamps,
+        }
 
     @property
     def served_tablets(self) -> list[Tablet]:
@@ -77,6 +89,35 @@ class RequestRouter:
                 self._watches.notify(row, 0)
 
     # -- requests -----------------------------------------------------------------------------
+
+    def read(self, request: Read) -> ReadResult:
+        return self._reads[type(request)](request)
+
+    def stamps(self, request: Stamps) -> ReadResult:
+        self.counts["get"] += 1
+        by_driver: dict[ReplicaDriver | None, list[bytes]] = {}
+        for row in request.rows:
+            by_driver.setdefault(self._find(row), []).append(row)
+        found = dict.fromkeys(request.rows, 0)
+
+        def collect(reply: ReadResult, rows: list[bytes]) -> None:
+            if type(reply) is Ok:
+                found.update(zip(rows, reply.sums, strict=True))
+
+        def reply(_: object = None) -> Reply:
+            return Ok(0, sums=tuple(map(found.__getitem__, request.rows)))
+
+        waiting = []
+        for driver, rows in by_driver.items():
+            if driver is None or self.is_stopping:
+                continue
+            if driver.tablet.is_serving and not driver.tablet.damage:
+                result = driver.tablet.stamps(rows)
+                if type(result) is Deferred:
+                    waiting.append(result.addCallback(collect, rows))
+                else:
+                    collect(result, rows)
+        return gatherResults(waiting).addCallback(reply) if waiting else reply()
 
     def get(self, request: Get) -> ReadResult:
         self.counts["get"] += 1

@@ -124,6 +124,7 @@ class Tablet:
         """Continue with a checkpoint of the engine, which has `meta` (see `encode`). Raises CorruptTable."""
         self._meta = decode_meta(meta, self.id)
         self.committed = version
+        self._context.stamps.clear()  # Its rows have changed without `commit`.
 
     def encode(self) -> bytes:
         """Return the data that checkpoints contain besides the cells."""
@@ -348,6 +349,7 @@ class Tablet:
                     self._engine.checkpoint(self.id).addErrback(lambda _failure: None)
         self.committed = version
         self._engine.commit(self.id, version)
+        self._context.stamps.forget_changed(entries)
         for write in self._uncommitted.take(version):
             write.respond()
         watches = self._context.watches
@@ -409,6 +411,16 @@ class Tablet:
             max_value=request.max_value,
         )
         return page(cells, request.limit, request.max_value)
+
+    def stamps(self, rows: list[bytes]) -> ReadResult:
+        return self._reads.read(self._stamps, rows)
+
+    def _stamps(self, rows: list[bytes]) -> Reply:
+        stamp = self._context.stamps.of
+        if self.replica.answers_early:
+            answered = self._uncommitted.last_answered
+            return Ok(0, sums=tuple([0 if answered(row) else stamp(row) for row in rows]))
+        return Ok(0, sums=tuple(map(stamp, rows)))
 
     def scan_all(self, request: ScanTablet) -> ReadResult:
         """Return cells of the whole tablet."""

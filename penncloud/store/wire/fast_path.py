@@ -47,7 +47,7 @@ from penncloud.store.wire.messages import (
     Value,
     appends_are_numbered,
 )
-from penncloud.store.wire.read_requests import parse_get_many, parse_scan
+from penncloud.store.wire.read_requests import parse_get_many, parse_scan, parse_stamps
 
 # A character of an encoded name; see `fields.quote`. Decoding never makes a name longer.
 _CHARACTER: Final = rb"[\x20-\x3a\x3c-\x7e]"
@@ -60,8 +60,8 @@ _TRACE: Final = _NAME % MAX_TRACE_BYTES
 # The number of the last matched group identifies the request or reply.
 _REQUEST: Final = re.compile(
     rb"GET;(%b);(%b)\r\n|PUTV;(%b);(%b);([0-9]{1,7});|RQID;(%b);([0-9]{1,19})\r\n|TRAC;(%b)\r\n"
-    rb"|MUTA;(%b);([0-9]{1,3})\r\n|GETM;(%b;[0-9]{0,7};[0-9]);([0-9]{1,6});|SCAN(R?);([ -~]{1,%d})\r\n"
-    % (_ROW, _COL, _ROW, _COL, _CLIENT, _TRACE, _ROW, _ROW, MAX_HEADER_BYTES - len("SCANR;"))
+    rb"|MUTA;(%b);([0-9]{1,3})\r\n|GETM;(%b;[0-9]{0,7};[0-9]);([0-9]{1,6});|(SCANR?|STAMPS);([ -~]{1,%d})\r\n"
+    % (_ROW, _COL, _ROW, _COL, _CLIENT, _TRACE, _ROW, _ROW, MAX_HEADER_BYTES - len("STAMPS;"))
 )
 # Numbers of 18 digits are never too large.
 _SUB_OPERATION: Final = re.compile(
@@ -135,7 +135,7 @@ def parse_simple_requests(data: bytes, output: list[Request | Malformed]) -> int
 
 
 def _parse_compound(data: bytes, found: re.Match[bytes]) -> tuple[Request, int] | None:
-    """Decode a MUTA, GETM or scan, whose beginning was found. Return it and its end, or None."""
+    """Decode a MUTA, GETM, STAMPS or scan, whose beginning was found. Return it and its end, or None."""
     end = found.end()
     if found.lastindex == _MUTATE:
         mutation = _parse_operations(data, end, int(found[10]))
@@ -146,7 +146,9 @@ def _parse_compound(data: bytes, found: re.Match[bytes]) -> tuple[Request, int] 
             return None
         return parse_get_many(found[11].split(b";"), data[start : end - 2]), end
     fields = found[14].split(b";")
-    return (parse_scan(fields, bool(found[13])), end) if len(fields) in (4, 5) else None
+    if found[13] == b"STAMPS":
+        return parse_stamps(fields), end
+    return (parse_scan(fields, found[13] == b"SCANR"), end) if len(fields) in (4, 5) else None
 
 
 def _parse_operations(

@@ -46,6 +46,12 @@ class GetMany(_Message, frozen=True):
     ranges: tuple[Range, ...] = ()
 
 
+class Stamps(_Message, frozen=True):
+    """Return the stamp of each row as the `sums` of an Ok; 0 if this server cannot read it at present."""
+
+    rows: tuple[bytes, ...]
+
+
 class Put(_Message, frozen=True):
     row: bytes
     col: bytes
@@ -232,9 +238,8 @@ class Malformed(_Message, frozen=True):
 
 
 Mutation: TypeAlias = Put | CompareAndPut | CompareVersionAndPut | Delete | Mutate
-StorageRequest: TypeAlias = (
-    Get | GetMany | Mutation | RequestId | TraceId | Scan | ScanTablet | Watch | Unwatch
-)
+Read: TypeAlias = Get | GetMany | Scan | ScanTablet | Stamps
+StorageRequest: TypeAlias = Read | Mutation | RequestId | TraceId | Watch | Unwatch
 Request: TypeAlias = StorageRequest | Where | Map
 
 # -- replies -------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Builds the requests that read several cells of a row from their fields. Raises InvalidField."""
+"""Builds the requests that read several cells or stamps from their fields. Raises InvalidField."""
 
 from __future__ import annotations
 
@@ -10,8 +10,13 @@ from penncloud.store.wire.fields import (
     parse_number,
     parse_row,
 )
-from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_GET_RANGES, MAX_SCAN_CELLS
-from penncloud.store.wire.messages import GetMany, Range, Scan
+from penncloud.store.wire.limits import (
+    MAX_GET_CELLS,
+    MAX_GET_RANGES,
+    MAX_SCAN_CELLS,
+    MAX_STAMP_ROWS,
+)
+from penncloud.store.wire.messages import GetMany, Range, Scan, Stamps
 
 
 def parse_get_many(fields: list[bytes], text: bytes) -> GetMany:
@@ -38,3 +43,9 @@ def parse_scan(fields: list[bytes], reverse: bool) -> Scan:
     max_value = parse_number(fields[4]) if len(fields) == 5 else None
     bounds = parse_bound(fields[1]), parse_bound(fields[2])
     return Scan(parse_row(fields[0]), *bounds, parse_limit(fields[3]), reverse, max_value)
+
+
+def parse_stamps(fields: list[bytes]) -> Stamps:
+    if not 0 < len(fields) <= MAX_STAMP_ROWS:
+        raise InvalidField(f"STAMPS takes 1 to {MAX_STAMP_ROWS} rows")
+    return Stamps(tuple(map(parse_row, fields)))

@@ -49,6 +49,7 @@ from penncloud.store.wire.messages import (
     RequestId,
     Scan,
     ScanTablet,
+    Stamps,
     SubOperation,
     TraceId,
     Unwatch,
@@ -56,7 +57,7 @@ from penncloud.store.wire.messages import (
     Where,
     appends_are_numbered,
 )
-from penncloud.store.wire.read_requests import parse_get_many, parse_scan
+from penncloud.store.wire.read_requests import parse_get_many, parse_scan, parse_stamps
 
 # -- encoding ------------------------------------------------------------------------------------
 
@@ -124,6 +125,7 @@ _SUB_ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
     Get: lambda r: b"GET;%b;%b\r\n" % (quote(r.row), quote(r.col)),
     GetMany: _encode_get_many,
+    Stamps: lambda r: b"STAMPS;%b\r\n" % b";".join(map(quote, r.rows)),
     Put: lambda r: b"".join(encode_parts(r)),
     CompareAndPut: _encode_cput,
     CompareVersionAndPut: lambda r: (
@@ -205,6 +207,8 @@ class RequestDecoder(Decoder[Request]):
         fields = yield from self._read_line(ended)
         if command in _WITH_VALUES or command == b"MUTA":
             raise InvalidField(f"{command.decode()} needs more fields")
+        if command == b"STAMPS":
+            return parse_stamps(fields)
         if command not in _SIMPLE:
             return Malformed("COMMAND", "unknown command")
         counts, construct = _SIMPLE[command]

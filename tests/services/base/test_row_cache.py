@@ -70,7 +70,7 @@ class RowCacheTests(SynchronousTestCase):
             for _ in range(earlier_calls):
                 self.get(self.read_both, earlier_calls)
             self.write(self.first, "old")
-            hook = self.table.after(["get"], lambda *_: self.first.put(WORD, "new"))
+            hook = self.table.after(["get"], lambda *_: self.write(self.first, "new"))
             self.assertEqual(self.get(self.read_both, earlier_calls), ("old", None))
             hook.stop()
             self.assertEqual(self.get(self.read_both, earlier_calls), ("new", None))
@@ -136,6 +136,12 @@ class RowCacheTests(SynchronousTestCase):
         self.warm(self.read_both)
         self.table.unavailable = True
         self.failureResultOf(self.cache.get("key", self.read_both), Unavailable)
+
+    def test_rows_are_read_if_their_stamps_are_unavailable(self):
+        self.warm(self.read_both)
+        self.table.refuse(["stamps"])
+        self.write(self.first, "new")
+        self.assertEqual(self.get(self.read_both), ("new", None))
 
     def test_store_without_stamps_is_read_each_time(self):
         class Unstamped(MemoryTable):

@@ -37,6 +37,7 @@ from penncloud.store.wire.messages import (
     Request,
     RequestId,
     Scan,
+    Stamps,
     TabletLine,
     Tablets,
     TraceId,
@@ -175,6 +176,8 @@ class ScriptedConnection(Protocol):
                 )
                 lines = [CellLine(row, c.col, c.version, c.size, c.value) for c in page.cells]
                 return Cells(tuple(lines), page.more)
+            case Stamps(rows):
+                return Ok(0, sums=tuple(await table.row_stamps(rows)))
             case Watch(row):
                 if row not in self._watches:
                     self._watches[row] = table.watch(row, lambda version: self._push(row, version))

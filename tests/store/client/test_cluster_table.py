@@ -100,6 +100,10 @@ class ClusterTableContract(_ServerTestCase, TableContract):
     def make_table(self) -> Table:
         return self.serve()
 
+    async def test_server_of_version_04_has_no_stamps(self) -> None:
+        self.server.script = lambda _: Error("COMMAND", "unknown command")
+        self.assertEqual(await self.table.row_stamps([b"a", b"b"]), [0, 0])
+
 
 class LongScanTests(_ServerTestCase):
     async def test_only_long_scans_give_way_between_their_pages(self) -> None:

@@ -5,18 +5,21 @@ from __future__ import annotations
 import random
 from pathlib import Path
 
+from attrs import evolve
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 
 from penncloud.platform.config import Cluster, Coordinator, Storage
+from penncloud.platform.local_servers import LocalServers
 from penncloud.platform.process import real_environment
 from penncloud.platform.real_disk import RealDisk
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.snapshot import ClusterSnapshot
 from penncloud.store.coordinator.node import CoordinatorNode
 from penncloud.store.placement.tablets import row_hash
+from penncloud.store.server.local import TURN_READS
 from penncloud.store.server.node import StorageNode
 from penncloud.store.table import PutCell, Table
 from tests.processes.ports import free_ports
@@ -31,7 +34,7 @@ class StoredTableContract(TableContract):
     def make_table(self) -> Table:
         self.directory = Path(self.mktemp())
         self.cluster = Cluster(coordinators=[f"127.0.0.1:{free_ports(1)}"])
-        self.environment = real_environment(reactor)
+        self.environment = evolve(real_environment(reactor), local_servers=self.neighbours())
         self.nodes: list[CoordinatorNode | StorageNode] = []
         table = ClusterTable(self.environment, self.cluster)
         table.start()
@@ -39,6 +42,9 @@ class StoredTableContract(TableContract):
         started = Deferred.fromCoroutine(self.start())
         self.addCleanup(lambda: started)
         return table
+
+    def neighbours(self):
+        return None
 
     def disk(self, name: str) -> RealDisk:
         """Return the disk of a server, with the same directory after a restart."""
@@ -119,7 +125,8 @@ class StoredTableContract(TableContract):
         await holder.stop()
         reading = Deferred.fromCoroutine(table.get(b"row", b"c"))
         await deferLater(reactor, 0)
-        self.assertNoResult(reading)
+        if self.environment.local_servers is None:  # Else the new primary may have answered.
+            self.assertNoResult(reading)
         again = StorageNode(
             self.environment,
             self.cluster,
@@ -135,3 +142,27 @@ class StoredTableContract(TableContract):
 
 
 del TableContract
+
+
+class LocalTableContract(StoredTableContract):
+    """The same with servers that the client calls directly."""
+
+    def neighbours(self):
+        return LocalServers()
+
+    async def test_no_connection_is_made(self):
+        notified = Deferred()
+        watch = self.table.watch(b"row", lambda _: notified.called or notified.callback(None))
+        await notified
+        watch.stop()
+        for value in (b"small", bytes(500_000)):
+            await self.table.put(b"row", b"c", value)
+            self.assertIs(type((await self.table.get(b"row", b"c")).value), bytes)
+        self.assertEqual([len(x._connections.connections) for x in self.nodes[1:]], [0] * SERVERS)
+
+    async def test_loop_of_reads_lets_others_run(self):
+        await self.table.put(b"row", b"c", b"v")
+        other = deferLater(reactor, 0)
+        for _ in range(3 * TURN_READS):
+            await self.table.get(b"row", b"c")
+        self.assertTrue(other.called)

@@ -15,12 +15,13 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 
 from penncloud.platform.cache import Cache
-from penncloud.store.table import Cell, Table
+from penncloud.store.table import Cell, StorageFailed, Table, Unavailable
 from penncloud.store.wire.limits import MAX_STAMP_ROWS
 
 # What the object that is decoded from a cell takes, besides twice the bytes of the cell.
 _OBJECT_BYTES: Final = 300
 _ROW_BYTES: Final = 120
+_STAMPS_S: Final = 2.0
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
@@ -101,10 +102,11 @@ class RowCache(Generic[_K, _V]):
         """
         rows, kept = self._known.get(key) or ((), None)
         try:
-            stamps = await self._table.row_stamps(rows) if rows else []
-        except BaseException:
-            valid_until(0)
-            raise
+            stamps = await self._table.row_stamps(rows, deadline_s=_STAMPS_S) if rows else []
+        except (Unavailable, StorageFailed):
+            # The function has its own deadlines, and may not need the row that does not answer.
+            self._known.discard(key)
+            stamps = [0] * len(rows)
         if kept is None or kept.stamps != stamps or kept.until <= self._now():
             return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
         if (outer := current_reading()) is not None:

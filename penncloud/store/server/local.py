@@ -1,0 +1,172 @@
+"""A storage server as the clients in its own process see it: the same requests, without a connection.
+
+A read is answered at once. The replies to mutations and the notifications come in the reactor's next turn,
+so that no client runs in the middle of a commit. So do the replies to reads when a turn has become long:
+loops that read rely on other requests running meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from twisted.internet.defer import Deferred
+
+from penncloud.platform import tracing
+from penncloud.store.server.errors import error_reply
+from penncloud.store.server.protocol import log_slow
+from penncloud.store.server.reads import RETRY_MS, ReadResult
+from penncloud.store.server.router import RequestRouter
+from penncloud.store.wire.messages import (
+    Busy,
+    Changed,
+    Mutation,
+    Read,
+    Reply,
+    RequestId,
+    Unknown,
+    Unwatch,
+    Watch,
+)
+
+# Reads are answered at once for so long after the first one of a turn, and up to this number.
+TURN_S: Final = 0.002
+TURN_READS: Final = 100
+MAX_UNANSWERED: Final = 4096
+
+
+class LocalStorage:
+    """Executes requests like `KeyValueProtocol`. Slower ones than `slow_s` are logged."""
+
+    def __init__(self, clock: Any, router: RequestRouter, slow_s: float) -> None:
+        self.slow_s = slow_s
+        self.router = router
+        # Dicts as ordered sets.
+        self.watchers: dict[LocalWatcher, None] = {}
+        self._unanswered: dict[Deferred[Reply], None] = {}
+        self._clock = clock
+        self._due: list[tuple[Callable[[Any], None], object]] = []
+        self._next_turn: Any = None
+        self._turn_ends_at = 0.0
+        self._reads_left = 0
+
+    def read(self, request: Read) -> ReadResult:
+        started_at = self._clock.seconds()
+        self._begin_turn()
+        self._reads_left -= 1
+        result: Any
+        try:
+            result = self.router.read(request)
+        except Exception as error:  # noqa: BLE001 - the client gets the same reply as others
+            result = error_reply(error, type(request).__name__)
+        if type(result) is Deferred:
+            reply, respond = self._expect(request, started_at)
+            result.addErrback(lambda failure: error_reply(failure.value, type(request).__name__))
+            result.addCallback(respond)
+            return reply
+        now = self._clock.seconds()
+        if now < self._turn_ends_at and self._reads_left >= 0 and now - started_at < self.slow_s:
+            return result  # type: ignore[no-any-return]
+        reply, respond = self._expect(request, started_at)
+        respond(result)
+        return reply
+
+    def mutate(self, mutation: Mutation, request_id: RequestId) -> ReadResult:
+        if len(self._unanswered) >= MAX_UNANSWERED:
+            return Busy(RETRY_MS)
+        reply, respond = self._expect(mutation, self._clock.seconds())
+        try:
+            self.router.mutate(mutation, request_id, respond)
+        except Exception as error:  # noqa: BLE001
+            respond(error_reply(error, type(mutation).__name__))
+        return reply
+
+    def call_soon(self, function: Callable[[Any], None], argument: object) -> None:
+        self._due.append((function, argument))
+        self._begin_turn()
+
+    def stop(self) -> None:
+        """Answer all requests, and end the watches. Clients must not find this object any more."""
+        if self._next_turn is not None:
+            self._next_turn.cancel()
+            self._end_turn()
+        unanswered, self._unanswered = self._unanswered, {}
+        for reply in unanswered:
+            reply.callback(Unknown())
+        for watcher in list(self.watchers):
+            watcher.close()
+
+    def _expect(
+        self, request: object, started_at: float
+    ) -> tuple[Deferred[Reply], Callable[[Reply], None]]:
+        """Return a later reply, and the function that gives it."""
+        later: Deferred[Reply] = Deferred()
+        self._unanswered[later] = None
+        trace_id = tracing.current_id()
+
+        def respond(reply: Reply) -> None:
+            if later in self._unanswered:
+                del self._unanswered[later]
+                if (duration_s := self._clock.seconds() - started_at) >= self.slow_s:
+                    log_slow(type(request), trace_id, duration_s, reply)
+                self.call_soon(later.callback, reply)  # A cancelled Deferred ignores its result.
+
+        return later, respond
+
+    def _begin_turn(self) -> None:
+        if self._next_turn is None:
+            self._next_turn = self._clock.callLater(0, self._end_turn)
+            self._turn_ends_at = self._clock.seconds() + TURN_S
+            self._reads_left = TURN_READS
+
+    def _end_turn(self) -> None:
+        self._next_turn = None
+        due, self._due = self._due, []
+        for function, argument in due:
+            function(argument)
+
+
+class LocalWatcher:
+    """The watches of one client, in place of a `ServerConnection`."""
+
+    def __init__(
+        self,
+        storage: LocalStorage,
+        on_change: Callable[[Changed], None],
+        on_lost: Callable[[], None],
+    ) -> None:
+        self._storage = storage
+        self._on_change = on_change
+        self._on_lost = on_lost
+        self._rows: set[bytes] = set()
+        storage.watchers[self] = None
+
+    @property
+    def is_connected(self) -> bool:
+        return self in self._storage.watchers
+
+    def send(self, request: Watch | Unwatch) -> Deferred[Reply]:
+        router = self._storage.router
+        try:
+            if isinstance(request, Watch):
+                self._rows.add(request.row)
+                reply = router.watch(request, self)
+            else:
+                self._rows.discard(request.row)
+                reply = router.unwatch(request, self)
+        except Exception as error:  # noqa: BLE001
+            reply = error_reply(error, type(request).__name__)
+        later: Deferred[Reply] = Deferred()
+        self._storage.call_soon(later.callback, reply)
+        return later
+
+    def changed(self, row: bytes, version: int) -> None:
+        """Part of `Watcher`."""
+        self._storage.call_soon(self._on_change, Changed(row, version))
+
+    def close(self) -> None:
+        if self.is_connected:
+            del self._storage.watchers[self]
+            for row in self._rows:
+                self._storage.router.unwatch(Unwatch(row), self)
+            self._on_lost()
