@@ -8,13 +8,14 @@ Which rows a computation needs is known from the last time. A result that needed
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
 from contextvars import ContextVar
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
 from penncloud.platform.cache import Cache
+from penncloud.services.base.concurrency import gather
 from penncloud.store.table import Cell, StorageFailed, Table, Unavailable
 from penncloud.store.wire.limits import MAX_STAMP_ROWS
 
@@ -112,6 +113,31 @@ class RowCache(Generic[_K, _V]):
         if (outer := current_reading()) is not None:
             outer.add(rows, kept.size_bytes, kept.until)
         return kept.value
+
+    async def get_many(self, computes: Mapping[_K, Callable[[], Awaitable[_V]]]) -> list[_V]:
+        """Like `get` for independent results, such as the parts of a page. They share the round trip."""
+        known = {key: self._known.get(key) or ((), None) for key in computes}
+        asked = list({row: None for rows, _ in known.values() for row in rows})
+        if len(asked) > MAX_STAMP_ROWS:
+            return await gather(self.get(*each) for each in computes.items())
+        stamps = {}
+        try:
+            if asked:
+                found = await self._table.row_stamps(asked, deadline_s=_STAMPS_S)
+                stamps = dict(zip(asked, found, strict=True))
+        except (Unavailable, StorageFailed):
+            for key in known:
+                self._known.discard(key)
+        now, outer, values = self._now(), current_reading(), dict[_K, _V]()
+        for key, (rows, kept) in known.items():
+            if kept and kept.until > now and kept.stamps == list(map(stamps.get, rows)):
+                values[key] = kept.value
+                if outer is not None:
+                    outer.add(rows, kept.size_bytes, kept.until)
+        if missing := [key for key in known if key not in values]:
+            computed = await gather(self._compute(key, computes[key], stamps) for key in missing)
+            values.update(zip(missing, computed, strict=True))
+        return [values[key] for key in known]
 
     async def _compute(
         self, key: _K, compute: Callable[[], Awaitable[_V]], before: dict[bytes, int]
