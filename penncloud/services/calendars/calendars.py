@@ -7,12 +7,17 @@ rights to read and to edit; the right to see only busy times is a grant of a sec
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
+import msgspec
+from attrs import evolve
+
+from penncloud.platform.cache import ENTRY_BYTES
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import Row
+from penncloud.services.base.records import Row, RowCache
 from penncloud.services.base.rights import Manage, Right
 from penncloud.services.calendars.cells import (
     CALENDAR_ROWS,
@@ -23,6 +28,7 @@ from penncloud.services.calendars.cells import (
     VISITED,
 )
 from penncloud.services.calendars.ical.components import clean_text
+from penncloud.services.calendars.time_index import add_days
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
@@ -53,6 +59,7 @@ ROOMS: Final = "_rooms"  # owns the calendars of rooms, which every user can rea
 SHOWN_ROOMS: Final = "rooms"  # a property of a user's default calendar: names, with spaces
 MAX_TITLE_CHARACTERS: Final = 200
 MAX_PERSONAL_BYTES: Final = 16_000
+_KEPT_BYTES: Final = 8 * 1024 * 1024
 _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 
 
@@ -85,9 +92,16 @@ class Calendars:
             CLEANUP,
             "Calendar",
         )
+        self._seen: RowCache[str, Sequence[CalendarView[BusyTimes]]] = RowCache(
+            common.table, _KEPT_BYTES, common.environment.now, _size_of
+        )
 
     async def of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return all that a user sees: the own ones, the default first, and then those of others."""
+        # Copies, because a view follows its own writes.
+        return [evolve(each) for each in await self._seen.get(user, partial(self._read_all, user))]
+
+    async def _read_all(self, user: str) -> list[CalendarView[BusyTimes]]:
         own, shared = await both(self.owned_by(user), self._shared_with(user))
         shown = own[0].collection.properties.get(SHOWN_ROOMS, "").split()
         rooms = [x for x in await self.collections.all(ROOMS) if x.name in shown] if shown else []
@@ -197,6 +211,13 @@ class Calendars:
             if grant.item in (view.collection.id, busy_item(view.collection)):
                 await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)
 
+    async def clean_up(self, owner: str) -> float | None:
+        """The handler of `CLEANUP`."""
+        for collection in await self.collections.all(owner):
+            if collection.count:
+                await add_days(self.collections, collection)
+        return await self.collections.clean_up(owner)
+
     async def _update_personal(
         self, view: CalendarView[BusyTimes], changes: Mapping[str, str | None]
     ) -> None:
@@ -266,6 +287,12 @@ class Calendars:
 
     def _personal_row(self, user: str) -> Row:
         return PERSONAL_ROWS.open(self._common.table, user)
+
+
+def _size_of(views: Sequence[CalendarView[BusyTimes]]) -> int:
+    return sum(
+        2 * (ENTRY_BYTES + len(msgspec.json.encode((x.collection, x.personal)))) for x in views
+    )
 
 
 def _checked_title(text: str) -> str:

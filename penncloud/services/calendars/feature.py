@@ -65,7 +65,7 @@ class CalendarsFeature(Feature):
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
-            CLEANUP: self.calendars.collections.clean_up,
+            CLEANUP: self.calendars.clean_up,
             REMIND: self.reminders.run,
             REFRESH: self.subscriptions.run,
             SENDING: self.scheduling.dispatch.run,

@@ -304,7 +304,7 @@ class CalendarView(Generic[_Checked_co]):
 
     async def of_kind(self, kind: str, zone: tzinfo) -> AsyncIterator[Item]:
         """Yield the objects of one of the `KINDS`, also those without any occurrence."""
-        found = await candidates(self._contents, -inf, inf, zone=zone, kind=kind)
+        found = await self._candidates(-inf, inf, zone, kind)
         async for item in self._read(found):
             yield item
 
@@ -337,7 +337,7 @@ class CalendarView(Generic[_Checked_co]):
 
         `zone` applies to dates and floating times. `kind` is one of `KINDS`, or "" for all.
         """
-        found = await candidates(self._contents, start_s, end_s, zone=zone, kind=kind)
+        found = await self._candidates(start_s, end_s, zone, kind)
         async for item in self._read(found):
             try:
                 is_in_range = found[item.name] or item.content.overlaps(start_s, end_s, zone)
@@ -351,7 +351,7 @@ class CalendarView(Generic[_Checked_co]):
     ) -> list[Shown]:
         """Return the occurrences in a range in order, also cancelled ones. Raises TooManyRepetitions."""
         environment, shown = self.environment, list[Shown]()
-        found = await candidates(self._contents, start_s, end_s, zone=zone, kind=kind)
+        found = await self._candidates(start_s, end_s, zone, kind)
         async for item in self._read(found):
             async for each in paced(environment, item.content.occurrences(start_s, end_s, zone)):
                 shown.append(Shown(item, each, *each.span(zone)))
@@ -497,6 +497,14 @@ class CalendarView(Generic[_Checked_co]):
             )
         await self.write([change.stored or Delete(name)], change.operations)
         return change
+
+    async def _candidates(
+        self, start_s: float, end_s: float, zone: tzinfo, kind: str
+    ) -> dict[str, bool]:
+        found, lacks_days = await candidates(self._contents, start_s, end_s, zone=zone, kind=kind)
+        if lacks_days:
+            await self._collections.jobs.report_change(self._collections.cleanup, self.owner)
+        return found
 
     async def _read(self, names: Iterable[str]) -> AsyncIterator[Item]:
         pace = Pace(self.environment, free_steps=20)

@@ -29,6 +29,7 @@ from penncloud.services.collections.collections import (
     UnknownToken,
     is_name,
 )
+from penncloud.store.table import PAGE_CELLS
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 _TOKEN: Final = re.compile(r"([0-9a-f]*)-([0-9]{1,14})(?:-([0-9]{1,14}))?")
@@ -75,6 +76,24 @@ class Contents:
             for position, value in zip(page.keys(), page.values(), strict=True):
                 key, _, name = position.partition("\0")
                 yield key, name, codec.decode(value)
+
+    async def index_ranges(
+        self, codec: Codec[_V], ranges: Sequence[tuple[str, str]]
+    ) -> AsyncIterator[tuple[str, str, _V]]:
+        """Yield `index` for a few pairs of start and stop. If they are short, that takes one request."""
+        index = INDEX.under(self.collection.id)
+        spans = [index.since(start).before(stop) for start, stop in ranges]
+        limit = min(PAGE_CELLS, MAX_SCAN_CELLS // len(spans))
+        loaded = await self._row.load([], [each.first(limit) for each in spans])
+        for span in spans:
+            page = loaded.page(span)
+            while True:
+                for position, value in zip(page.keys(), page.values(), strict=True):
+                    key, _, name = position.partition("\0")
+                    yield key, name, codec.decode(value)
+                if not page.more:
+                    break
+                page = await self._row.page(span.after(page[-1] if page else None), PAGE_CELLS)
 
     async def index_after(
         self, prefix: str, position: str, limit: int, *, is_inclusive: bool = False

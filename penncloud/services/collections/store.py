@@ -186,6 +186,25 @@ class Collections:
         except LimitExceeded as error:
             raise Conflict(0, None) from error  # Another write has taken the space.
 
+    async def move_in_index(
+        self, collection: Collection, old_key: str, entries: Mapping[str, Mapping[str, bytes]]
+    ) -> Collection:
+        """Replace an entry of some objects by others, given by their names. Apps notice no change.
+
+        Raises Conflict like `change`.
+        """
+        objects, index = OBJECTS.under(collection.id), INDEX.under(collection.id)
+        found = await self._row(collection.owner).get_many([objects[name] for name in entries])
+        operations: list[SubOperation] = []
+        for (name, new), stored in zip(entries.items(), found, strict=True):
+            if stored is not None:
+                header, data = stored
+                keys = (*(each for each in header.keys if each != old_key), *new)
+                operations.append(objects[name].put((replace(header, keys=keys), data)))
+                operations.append(index[f"{old_key}\0{name}"].delete())
+                operations += [index[f"{key}\0{name}"].put(value) for key, value in new.items()]
+        return await self._store(collection, operations)
+
     async def clean_up(self, owner: str) -> float | None:
         """Remove the cells of deleted collections, and forget old deletions."""
         row = self._row(owner)
