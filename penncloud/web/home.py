@@ -2,55 +2,97 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable
+from datetime import date, datetime, timedelta, tzinfo
+from functools import partial
 from typing import Final
 
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import RowCache
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import Overview
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
-from penncloud.web.calendars import events_of_today
+from penncloud.web.calendars import EventLists
 from penncloud.web.core.application import Application
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.files import describe
 from penncloud.web.mail import Correspondents
 from penncloud.web.notifications import list_values
 
 # Mails and files on the page.
 _SHOWN: Final = 5
+_KEPT_BYTES: Final = 16 * 1024 * 1024
 
 
 def _unread(overview: Overview) -> int:
     return next(each.unread for each in overview.folders if each.folder.id == INBOX)
 
 
-def mount(app: Application, context: WebContext) -> None:
-    @app.route("/")
-    async def home(request: WebRequest) -> bytes:
-        name = request.login.name
-        mailbox = context.cloud.mail.shared.own(name).mailbox
-        overview, new = await both(
-            shown_overview(mailbox), list_values(context.cloud, name, is_home=True)
+class _HomePage(Pages):
+    """Each part is read and rendered again only when its own rows have changed."""
+
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._events = EventLists(context)
+        self._parts: RowCache[Hashable, str] = RowCache(
+            context.table, _KEPT_BYTES, context.environment.now
         )
+
+    async def show(self, request: WebRequest) -> bytes:
+        user, zone, csrf = request.login.name, reader_zone.get(), request.csrf
+        day = datetime.fromtimestamp(self._context.environment.now(), zone).date()
+        news, today, mail, files, storage = await self._parts.get_many(
+            {
+                ("news", user, zone, csrf): partial(self._news, user, csrf),
+                ("today", user, zone, day): partial(self._today, user, zone, day),
+                ("mail", user, zone): partial(self._mail, user),
+                ("files", user, zone): partial(self._files, user),
+                ("storage", user): partial(self._storage, user),
+            }
+        )
+        return self._context.page(
+            request, "home.html", news=news, today=today, mail=mail, files=files, storage=storage
+        )
+
+    async def _news(self, user: str, csrf: str) -> str:
+        values = await list_values(self._cloud, user, is_home=True)
+        return self._context.part("notifications/list.html", csrf=csrf, **values)
+
+    async def _today(self, user: str, zone: tzinfo, day: date) -> str:
+        views = await self._cloud.calendars.of(user)
+        listing = await self._events.between(views, day, day + timedelta(1), zone)
+        return self._context.part("calendars/today.html", today=listing)
+
+    async def _mail(self, user: str) -> str:
+        mailbox = self._cloud.mail.shared.own(user).mailbox
+        overview = await shown_overview(mailbox)
         unread = _unread(overview)
-        shared, today = await both(
-            context.cloud.mail.shared.of(name, overview), events_of_today(context, request)
-        )
+        shared = await self._cloud.mail.shared.of(user, overview)
         mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []
-        return context.page(
-            request,
-            "home.html",
-            today=today,
-            mails=mails,
-            correspondents=await Correspondents.of(context.cloud, mails),
-            unread=unread,
-            unread_of_groups={
-                each.access.owner: count for each in shared if (count := _unread(each.overview))
-            },
-            files=[
-                describe(entry, folder.names)
-                for folder, entry in await context.cloud.files.home(name).recent_uploads(_SHOWN)
-            ],
-            usage=await context.cloud.quotas.usage(name),
-            **new,
+        return self._macro("home_parts.html", "mail")(
+            user,
+            self._context.cluster.domain,
+            mails,
+            await Correspondents.of(self._cloud, mails),
+            unread,
+            {each.access.owner: count for each in shared if (count := _unread(each.overview))},
         )
+
+    async def _files(self, user: str) -> str:
+        recent = await self._cloud.files.home(user).recent_uploads(_SHOWN)
+        files = [describe(entry, folder.names) for folder, entry in recent]
+        return self._macro("home_parts.html", "files")(files)
+
+    async def _storage(self, user: str) -> str:
+        return self._macro("components.html", "storage")(await self._cloud.quotas.usage(user))
+
+    def _macro(self, template: str, name: str) -> Callable[..., str]:
+        macro: Callable[..., str] = getattr(
+            self._context.templates.get_template(template).module, name
+        )
+        return macro
+
+
+def mount(app: Application, context: WebContext) -> None:
+    app.route("/")(_HomePage(context).show)

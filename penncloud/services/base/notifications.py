@@ -1,7 +1,7 @@
 """The notifications of users. Features add them, and clear them when the user has seen the thing.
 
 All notifications of a user are in one row, so every device shows the same. A feature that adds some also
-has a `Source`, which is asked again whenever they are shown or sent. So a notification about something that
+has a `Source`, which confirms them whenever they are shown or sent. So a notification about something that
 the user may no longer see reaches nobody, even if it was never cleared.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import ClassVar, Final, Literal
 
 import msgspec
@@ -19,7 +19,7 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowKind, json_of
+from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
 from penncloud.store.table import (
     Table,
 )
@@ -42,6 +42,7 @@ MAX_TITLE_CHARS: Final = 150
 MAX_TEXT_CHARS: Final = 200
 # The kind of the notifications about new push devices. They are only listed, or the device would get its own.
 UNALERTED: Final = "device"
+_KEPT_BYTES: Final = 16 * 1024 * 1024
 _DIGEST_BYTES: Final = 8
 _MAX_CLEARED: Final = 2 * MAX_NOTIFICATIONS
 # Additions at the same moment can pass the limit before one of them deletes the oldest.
@@ -146,8 +147,8 @@ class Source:
     ) -> Current:
         """Return those of its stored notifications that are still new, and that the user may still see.
 
-        It can add others that follow from the feature's own data. This is called at each change for each
-        user who has a page open, so it should read nothing without need.
+        It can add others that follow from the feature's own data. The answer is kept in a `RowCache`,
+        whose rules apply.
         """
         return Current(stored, len(stored))
 
@@ -197,6 +198,9 @@ class Notifications:
         self._now = environment.now
         self._jobs = jobs
         self._sources = sources
+        self._answers: RowCache[tuple[str, str, bytes], Current] = RowCache(
+            table, _KEPT_BYTES, environment.now, lambda each: 4 * len(msgspec.json.encode(each))
+        )
 
     @cached_property
     def sources(self) -> Sequence[Source]:
@@ -250,12 +254,16 @@ class Notifications:
         loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
         settings, stored = loaded[SETTINGS].value or Settings(), loaded.page(_NEW).values()
         wanted = [each for each in stored if settings.level(each.kind) != "off"]
-        answers = await gather(
-            source.current(user, [x for x in wanted if x.source == source.name], settings)
-            for source in sources
-        )
+        questions = {}
+        for source in sources:
+            own = [each for each in wanted if each.source == source.name]
+            digest = hashlib.sha256(msgspec.json.encode((own, settings))).digest()
+            questions[user, source.name, digest] = partial(source.current, user, own, settings)
+        answers = await self._answers.get_many(questions)
         hidden = set(loaded[_DISMISSED].value_or(()))
-        found = [x for each in answers for x in each.notifications if _digest(x.key) not in hidden]
+        found = [x for each in answers for x in each.notifications]
+        if hidden:
+            found = [each for each in found if _digest(each.key) not in hidden]
         # A server of a newer release can have further sources.
         known = {each.name for each in sources}
         return News(

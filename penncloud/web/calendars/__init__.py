@@ -7,7 +7,7 @@ from penncloud.web.calendars import _attendees, _results, _rooms_api, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
-from penncloud.web.calendars._listing import calendar_path, color_of
+from penncloud.web.calendars._listing import EventLists, calendar_path, color_of
 from penncloud.web.calendars._live import CalendarsTopic
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._repetition import date_text
@@ -17,11 +17,10 @@ from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
 from penncloud.web.calendars._transfer import TransferPages
 from penncloud.web.calendars._typed import reminder_text
-from penncloud.web.calendars._views import events_of_today
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
-__all__ = ["events_of_today", "mount"]
+__all__ = ["EventLists", "mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:

@@ -21,7 +21,7 @@ from penncloud.services.calendars.scheduling.reception import Copy
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
 from penncloud.web.calendars._attendees import guests_of, refusal_text
-from penncloud.web.calendars._listing import NO_TITLE, Listed, event_path, local
+from penncloud.web.calendars._listing import NO_TITLE, event_path, listed_of, local
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done, undo_text
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
@@ -97,8 +97,7 @@ class EventPages(Pages):
         event, listed = item.content.main, None
         if occurrence is not None:
             event, shown = occurrence.component, Shown(item, occurrence, *occurrence.span(zone))
-            start, end = local(occurrence.start, zone), local(occurrence.end, zone)
-            listed = Listed(view, shown, start, end, opened.answer)
+            listed = listed_of(view, shown, zone, opened.answer)
         can_edit = view.can_write and not item.is_masked and item.content.kind == "VEVENT"
         return self._context.page(
             request,

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from datetime import date, datetime, time, timedelta, tzinfo
 from typing import Any, Final
 from urllib.parse import quote
 
+import msgspec
 from attrs import frozen
 
+from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
@@ -38,6 +40,9 @@ COLORS: Final = {
     "#8250df": "Purple",
     "#6b7688": "Gray",
 }
+_KEPT_BYTES: Final = 8 * 1024 * 1024
+# What a `Listed` takes besides its texts.
+_LISTED_BYTES: Final = 700
 _STATES: Final = {"NEEDS-ACTION": "unanswered", "DECLINED": "declined"}
 
 
@@ -70,59 +75,73 @@ def clock_text(moment: datetime) -> str:
     return moment.replace(tzinfo=None).isoformat(timespec="minutes")
 
 
-@frozen
-class Listed:
-    """An occurrence. `answer` is that of the calendar's owner if it is an invitation, else ""."""
+class Listed(msgspec.Struct, frozen=True):
+    """An occurrence as pages show it. `calendar` is a title, and `grid_json` what the script gets."""
 
-    view: CalendarView[BusyTimes]
-    shown: Shown
+    id: str
+    url: str
+    title: str
+    place: str
+    state: str
+    answer: str
+    calendar: str
+    color: str
     start: datetime
     end: datetime
-    answer: str
-
-    @property
-    def id(self) -> str:
-        return hashlib.sha256(self.url.encode()).hexdigest()[:12]
-
-    @property
-    def url(self) -> str:
-        return event_path(self.view, self.shown.item.name, self.shown.occurrence.key)
-
-    @property
-    def title(self) -> str:
-        return self.shown.occurrence.component.text("SUMMARY")[:200].strip() or NO_TITLE
-
-    @property
-    def place(self) -> str:
-        return self.shown.occurrence.component.text("LOCATION")[:200]
-
-    @property
-    def state(self) -> str:
-        is_cancelled = self.shown.occurrence.component.word("STATUS") == "CANCELLED"
-        return "cancelled" if is_cancelled else _STATES.get(self.answer, "")
+    is_all_day: bool
+    # Unlike `start` and `end`, these differ within the hour that the clock repeats in autumn.
+    start_s: float
+    end_s: float
+    grid_json: bytes
 
     @property
     def last_day(self) -> date:
         return max(self.start.date(), (self.end - timedelta(seconds=1)).date())
 
-    def for_grid(self) -> dict[str, Any]:
-        item, occurrence = self.shown.item, self.shown.occurrence
-        return {
-            "id": self.id,
-            "title": self.title,
-            "place": self.place,
-            "start": clock_text(self.start),
-            "end": clock_text(self.end),
-            "allDay": occurrence.is_all_day,
-            "color": color_of(self.view),
-            "state": self.state,
-            "note": ", ".join(filter(None, (self.view.title, self.state))),
-            "repeats": bool(occurrence.key),
-            "canMove": self.view.can_write and not item.is_masked and not self.answer,
-            "etag": item.etag,
-            "url": self.url,
-            "moveUrl": event_path(self.view, item.name, occurrence.key, "move"),
-        }
+    @property
+    def for_grid(self) -> msgspec.Raw:
+        return msgspec.Raw(self.grid_json)
+
+
+def listed_of(view: CalendarView[BusyTimes], shown: Shown, zone: tzinfo, answer: str) -> Listed:
+    """`answer` is that of the calendar's owner if it is an invitation, else ""."""
+    item, occurrence, event = shown.item, shown.occurrence, shown.occurrence.component
+    start, end = local(occurrence.start, zone), local(occurrence.end, zone)
+    key, calendar = occurrence.key, view.title
+    url = event_path(view, item.name, key)
+    state = "cancelled" if event.word("STATUS") == "CANCELLED" else _STATES.get(answer, "")
+    grid: dict[str, Any] = {
+        "id": hashlib.sha256(url.encode()).hexdigest()[:12],
+        "title": event.text("SUMMARY")[:200].strip() or NO_TITLE,
+        "place": event.text("LOCATION")[:200],
+        "start": clock_text(start),
+        "end": clock_text(end),
+        "allDay": occurrence.is_all_day,
+        "color": color_of(view),
+        "state": state,
+        "note": ", ".join(filter(None, (calendar, state))),
+        "repeats": bool(key),
+        "canMove": view.can_write and not item.is_masked and not answer,
+        "etag": item.etag,
+        "url": url,
+        "moveUrl": event_path(view, item.name, key, "move"),
+    }
+    return Listed(
+        grid["id"],
+        url,
+        grid["title"],
+        grid["place"],
+        state,
+        answer,
+        calendar,
+        grid["color"],
+        start,
+        end,
+        occurrence.is_all_day,
+        shown.start_s,
+        shown.end_s,
+        msgspec.json.encode(grid),
+    )
 
 
 @frozen
@@ -147,45 +166,55 @@ class Listing:
         return sorted(days.items())
 
 
-async def list_events(
-    context: WebContext,
-    views: Sequence[CalendarView[BusyTimes]],
-    first: date,
-    stop: date,
-    zone: tzinfo,
-) -> Listing:
-    """Return the events of the calendars that are not hidden."""
-    problems: list[str] = []
+class EventLists:
+    """Keeps the events of each calendar until that changes. All calendars of an owner share a row."""
 
-    async def read(view: CalendarView[BusyTimes]) -> list[tuple[CalendarView[BusyTimes], Shown]]:
-        try:
+    def __init__(self, context: WebContext) -> None:
+        self._context = context
+        self._kept: Cache[Hashable, Sequence[Listed]] = Cache(_KEPT_BYTES)
+
+    async def between(
+        self, views: Sequence[CalendarView[BusyTimes]], first: date, stop: date, zone: tzinfo
+    ) -> Listing:
+        """Return the events of the calendars that are not hidden."""
+        problems: list[str] = []
+
+        async def read(view: CalendarView[BusyTimes]) -> Sequence[Listed]:
+            try:
+                return await self._of_calendar(view, first, stop, zone)
+            except TooManyRepetitions as error:
+                problems.append(
+                    sentence(PennCloudError(f"“{view.title}” cannot be shown: {error}"))
+                )
+                return []
+
+        lists = await gather(read(x) for x in views if x.collection.count and not x.is_hidden)
+        found = await paced_sorted(
+            self._context.environment,
+            [each for some in lists for each in some],
+            lambda each: (each.start_s, not each.is_all_day),
+        )
+        if len(found) > MAX_SHOWN:
+            problems.append(
+                f"Only the first {MAX_SHOWN:,} events are shown. Hide a calendar, or choose a shorter view."
+            )
+        return Listing(first, stop, found[:MAX_SHOWN], problems)
+
+    async def _of_calendar(
+        self, view: CalendarView[BusyTimes], first: date, stop: date, zone: tzinfo
+    ) -> Sequence[Listed]:
+        context, key = self._context, (view.user, view.key, first, stop, zone)
+        version = view.collection.id, view.token, view.can_write, view.title, view.color
+        events = self._kept.get(key, version)
+        if events is None:
             found = await view.occurrences(instant(first, zone), instant(stop, zone), zone)
-        except TooManyRepetitions as error:
-            problems.append(sentence(PennCloudError(f"“{view.title}” cannot be shown: {error}")))
-            return []
-        return [(view, each) for each in found[: MAX_SHOWN + 1]]
-
-    lists = await gather(read(each) for each in views if not each.is_hidden)
-    found = await paced_sorted(
-        context.environment,
-        [each for some in lists for each in some],
-        lambda each: (each[1].start_s, not each[1].occurrence.is_all_day),
-    )
-    if len(found) > MAX_SHOWN:
-        problems.append(
-            f"Only the first {MAX_SHOWN:,} events are shown. Hide a calendar, or choose a shorter view."
-        )
-    events = [
-        Listed(
-            view,
-            shown,
-            local(shown.occurrence.start, zone),
-            local(shown.occurrence.end, zone),
-            _answer(context, view.owner, shown.occurrence.component),
-        )
-        async for view, shown in paced(context.environment, found[:MAX_SHOWN])
-    ]
-    return Listing(first, stop, events, problems)
+            events = [
+                listed_of(view, x, zone, _answer(context, view.owner, x.occurrence.component))
+                async for x in paced(context.environment, found[: MAX_SHOWN + 1])
+            ]
+            size_bytes = sum(_LISTED_BYTES + 2 * len(each.grid_json) for each in events)
+            self._kept.put(key, events, version, size_bytes=size_bytes)
+        return events
 
 
 def _answer(context: WebContext, owner: str, event: Component) -> str:

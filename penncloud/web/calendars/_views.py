@@ -5,8 +5,7 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 
-from penncloud.platform.long_work import paced
-from penncloud.web.calendars._listing import Listing, list_events, version_of
+from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._typed import read_day
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -36,14 +35,9 @@ def _offset_text(now: datetime) -> str:
     return f"{now:%z}"[:3] + ":" + f"{now:%z}"[3:5]
 
 
-async def events_of_today(context: WebContext, request: WebRequest) -> Listing:
-    zone = time_zone(request)
-    today = datetime.fromtimestamp(context.environment.now(), zone).date()
-    views = await context.cloud.calendars.of(request.login.name)
-    return await list_events(context, views, today, today + timedelta(1), zone)
-
-
 def mount(app: Application, context: WebContext) -> None:
+    events = EventLists(context)
+
     @app.route("/calendar")
     async def show(request: WebRequest) -> bytes:
         zone = time_zone(request)
@@ -52,7 +46,7 @@ def mount(app: Application, context: WebContext) -> None:
         view = view if view in VIEWS else "week"
         day = read_day(request.query.text("date", "")) or now.date()
         calendars = await context.cloud.calendars.of(request.login.name)
-        listing = await list_events(context, calendars, *_days(view, day), zone)
+        listing = await events.between(calendars, *_days(view, day), zone)
         in_grid = () if view == "agenda" else listing.events
         state: dict[str, Any] = {
             "view": view,
@@ -60,7 +54,7 @@ def mount(app: Application, context: WebContext) -> None:
             "zone": str(zone),
             "offset": _offset_text(now),
             "version": version_of(calendars),
-            "events": [each.for_grid() async for each in paced(context.environment, in_grid)],
+            "events": [each.for_grid for each in in_grid],
         }
         previous, following = _neighbours(view, day)
         return await context.long_page(

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from attrs import define, field, frozen
 from jinja2 import Environment as Templates
+from markupsafe import Markup
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
@@ -38,7 +39,7 @@ class NavigationEntry:
     admin_only: bool = False
 
 
-@define
+@define(eq=False)
 class Navigation:
     """Entries of the navigation bar, in the order of the features."""
 
@@ -54,6 +55,13 @@ class Navigation:
 
     def visible(self, is_admin: bool) -> list[NavigationEntry]:
         return [entry for entry in self.entries if is_admin or not entry.admin_only]
+
+    def section(self, path: str) -> str:
+        """Return the path of the entry to which a page belongs, or ""."""
+        for entry in self.entries:
+            if f"{path}/".startswith(f"{entry.path}/"):
+                return entry.path
+        return ""
 
 
 @define
@@ -110,6 +118,10 @@ class WebContext:
         common = self._begin_page(request, problem)
         return self.templates.get_template(template).render(common | values).encode()
 
+    def part(self, template: str, **values: Any) -> Markup:
+        """Render a part of a page. It can use only `values`, so it can be kept for other requests."""
+        return Markup(self.templates.get_template(template).render(values))
+
     async def long_page(self, request: WebRequest, template: str, **values: Any) -> bytes:
         """Render a template with hundreds of rows like `page`, and give way meanwhile."""
         common = self._begin_page(request, "")
@@ -120,13 +132,12 @@ class WebContext:
     def _begin_page(self, request: WebRequest, problem: str) -> dict[str, Any]:
         """Set the content type, and return the values that all templates can use."""
         request.setHeader(b"content-type", b"text/html; charset=utf-8")
-        session = request.session
         return {
             "problem": problem,
-            "session": session,
+            "session": request.session,
             "csrf": request.csrf,
             "path": request.path.decode("utf-8", "replace"),
-            "navigation": self.navigation.visible(session.is_admin) if session else [],
+            "navigation": self.navigation,
             "lb_url": self.config.lb_url,
             # If False, the load balancer has the same address as the page.
             "is_redirected": not request.is_proxied,

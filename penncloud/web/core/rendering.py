@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, MutableMapping
 from datetime import UTC, datetime
 from functools import cache
 from importlib.resources import files
@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 from jinja2 import Environment as Templates
 from jinja2 import FunctionLoader, StrictUndefined
+from jinja2.runtime import Context
 from markupsafe import Markup
 
 from penncloud.platform.sizes import size_text
@@ -21,9 +22,29 @@ from penncloud.web.core.fragments import Fragments
 from penncloud.web.core.time_zones import reader_zone
 
 
+class _Context(Context):
+    def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Call a function or macro. Jinja's search for `pass_context` takes longer than most of them.
+
+        So only filters can have that decorator and its relatives.
+        """
+        if kwargs:
+            kwargs.pop("_block_vars", None)
+            kwargs.pop("_loop_vars", None)
+        return function(*args, **kwargs)
+
+
+class _Templates(Templates):
+    context_class = _Context
+
+    def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
+        # Jinja's ChainMap is slow to copy, which each page, import and include does.
+        return super().make_globals(d) if d else self.globals
+
+
 def create_templates(static_url: Callable[[str], str]) -> Templates:
     """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`."""
-    templates = Templates(
+    templates = _Templates(
         loader=FunctionLoader(_read_template),
         autoescape=True,
         undefined=StrictUndefined,
