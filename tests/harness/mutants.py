@@ -35,6 +35,7 @@ from penncloud.store.server import decide
 from penncloud.store.server.fast_path import FastPath
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.split import last_split
+from penncloud.store.server.stamps import RowStamps
 from penncloud.store.server.tablet import Tablet
 from penncloud.store.server.uncommitted import UncommittedWrites
 from penncloud.store.wire.limits import MAX_COUNTER
@@ -298,6 +299,8 @@ MUTANTS: Final[Mapping[str, tuple[Patch, ...]]] = {
         Patch(Application, "find_prepared", _returning(None)),
     ),
     "counter-maximum": (Patch(decide, "_add", _add_without_maximum()),),
+    "stamps-change": (Patch(RowStamps, "forget_changed", _returning(None)),),
+    "stamps-need-leases": (Patch(Tablet, "stamps", Tablet._stamps),),
     # Storage engine
     "used-values": (Patch(ValueCollector, "_used_bytes", lambda _: Counter()),),
     "values-in-log": (Patch(ValueFiles, "unused_by_log", _all_value_files),),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import Literal
 
 from argon2 import PasswordHasher
@@ -14,6 +15,7 @@ from penncloud.deploy.agent_client import AgentControl
 from penncloud.platform import config
 from penncloud.platform.disk import Disk
 from penncloud.platform.environment import Environment
+from penncloud.platform.local_servers import LocalServers
 from penncloud.rpc.registration import Registration, identity
 from penncloud.smtp.node import SmtpNode
 from penncloud.store.client.cluster_table import ClusterTable
@@ -44,6 +46,8 @@ class Settings:
     # Run real web and mail servers. Otherwise frontends only register with the coordinators.
     services: bool = False
     clients: int = 2
+    # Users also work in the processes of storage servers, and call these directly.
+    local_clients: bool = False
     tablets: int = 6
     heartbeat_ms: int = 100
     dead_after_missed: int = 5
@@ -95,6 +99,19 @@ class ClientNode:
         await self._access.directory.stop()
 
 
+class StorageWithClient(StorageNode):
+    """A storage server with a client in its process, as on a machine with one process."""
+
+    def __init__(self, program: Program, environment: Environment, cluster, *others) -> None:
+        environment = evolve(environment, local_servers=LocalServers())
+        super().__init__(environment, cluster, *others)
+        self._client = ClientNode(environment, cluster, program)
+
+    async def start(self) -> None:
+        await self._client.start()
+        await super().start()
+
+
 class FrontendNode:
     """A frontend that only registers with the coordinators."""
 
@@ -121,6 +138,7 @@ class Cluster:
     def __init__(self, world: World, settings: Settings, program: Program, audit: Program) -> None:
         self.world = world
         self.settings = settings
+        self._program = program
         # Whether `heal` was called: faults that repeat themselves then stop.
         self.is_healed = False
         self._rng = world.random("cluster")
@@ -259,7 +277,10 @@ class Cluster:
                 scrub_rest_s=settings.scrub_rest_s,
                 pipeline_depth=settings.pipeline_depth,
             )
-            return StorageNode(
+            create = (
+                partial(StorageWithClient, self._program) if settings.local_clients else StorageNode
+            )
+            return create(
                 environment, self._configuration_of(name), role, CollectorRegistry(), disk
             )
 

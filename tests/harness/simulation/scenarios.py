@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from tests.harness.checkers.cache_workload import CachedRegisters, StaleCachedRegister
 from tests.harness.checkers.workloads import (
     Appends,
     AsyncLogs,
@@ -288,6 +289,22 @@ _SCENARIOS: Final[tuple[Scenario, ...]] = (
         "membership", "the Raft core alone; new leaders change the membership at once", "membership"
     ),
     ClusterScenario("no-faults", "one storage cluster without faults", _WORKLOADS, ()),
+    ClusterScenario(
+        "caches",
+        "clients read through caches, also inside the storage servers' processes; failovers, splits",
+        (Counters, Logs, Watched),
+        (*_REPLICATION_FAULTS, nemeses.split_faults),
+        Settings(clients=1, local_clients=True, splits="sometimes", random_read_mode=True),
+        always=(CachedRegisters,),
+    ),
+    ClusterScenario(
+        "stale-caches",
+        "like stale-reads, with such clients",
+        (StaleCachedRegister,),
+        (nemeses.isolated_primaries,),
+        Settings(coordinators=3, clients=4, local_clients=True, fast=True),
+        (6.0, 10.0),
+    ),
 )
 
 SCENARIOS: Final[Mapping[str, Scenario]] = {scenario.name: scenario for scenario in _SCENARIOS}

@@ -54,6 +54,8 @@ DETECTED: Final = (
     ("seal", "replicas", ""),
     ("joint", "replicas", "I1"),
     ("joint-at-committed", "replicas", "I1"),
+    ("stamps-change", "caches", "linearizable"),
+    ("stamps-need-leases", "stale-caches", "linearizable"),
     ("lease", "stale-reads", "linearizable"),
     ("promise", "stale-reads", "linearizable"),
     ("restart-wait", "stale-reads", "linearizable"),
