@@ -113,7 +113,7 @@ def browser_charset(data: bytes, *, is_cut: bool = False) -> str:
     return _BROWSER_NAMES.get(codec, codec)
 
 
-def _unicode_codec(data: bytes) -> str | None:
+def unicode_codec(data: bytes) -> str | None:
     """Return the codec of a text that has a byte order mark or is in UTF-16, otherwise None."""
     for mark, codec in BYTE_ORDER_MARKS.items():
         if data.startswith(mark):
@@ -139,7 +139,7 @@ def _unicode_codec(data: bytes) -> str | None:
 
 def guess_codec(data: bytes, *, is_cut: bool = False) -> str:
     """Return the name of the codec for a text."""
-    if codec := _unicode_codec(data):
+    if codec := unicode_codec(data):
         return codec
     first = _NOT_ASCII.search(data)
     if first is None:

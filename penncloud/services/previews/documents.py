@@ -19,7 +19,7 @@ from zipfile import ZipFile
 import msgspec
 
 from penncloud.services.formats.charset_labels import codec_of
-from penncloud.services.formats.charsets import decode_unlabelled
+from penncloud.services.formats.charsets import decode_unlabelled, unicode_codec
 from penncloud.services.formats.rtf import read_rtf
 from penncloud.services.previews import office
 
@@ -130,10 +130,15 @@ def _read(extension: str, content: bytes) -> Iterator[str]:
     elif extension in HTML:
         yield from _read_html(_decode_html(content))
     else:
-        text = decode_unlabelled(content, is_cut=len(content) >= MAX_TEXT_BYTES)
-        if len(set(_CONTROL.findall(text[:_HEAD_BYTES]))) > _MAX_KINDS_OF_CONTROLS:
+        if _is_binary(content):
             raise _NoText
-        yield text
+        yield decode_unlabelled(content, is_cut=len(content) >= MAX_TEXT_BYTES)
+
+
+def _is_binary(content: bytes) -> bool:
+    # Guessing a charset takes long, and all that are guessed have the control characters of ASCII.
+    head = content[: 4 * _HEAD_BYTES].decode(unicode_codec(content) or "utf-8", "replace")
+    return len(set(_CONTROL.findall(head[:_HEAD_BYTES]))) > _MAX_KINDS_OF_CONTROLS
 
 
 def _is_pdf(extension: str, head: bytes) -> bool:

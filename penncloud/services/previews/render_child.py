@@ -1,4 +1,4 @@
-"""Child process that renders one file: `render_child KIND PATH`, with a `renderer.Kind`.
+"""Child process that renders one file as a `renderer.Kind`. `render_parent` forks it.
 
 It reads the content from stdin and writes the result to stdout. If the file cannot be rendered, it exits with
 one of the codes below, or is ended by a signal other than SIGKILL.
@@ -6,6 +6,8 @@ one of the codes below, or is ended by a signal other than SIGKILL.
 Files can exploit errors in the libraries that decode them. So the process has little memory and processor
 time, and is confined before it decodes. For a text it can still read modules, because each charset and
 programming language has its own.
+
+A frontend of version 0.4 whose installation has been upgraded runs it as `render_child KIND PATH`.
 """
 
 from __future__ import annotations
@@ -18,10 +20,11 @@ import signal
 import sys
 from collections.abc import Callable
 from functools import cache, partial
+from importlib import import_module
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
-from penncloud.platform.confinement import confine
+from penncloud.platform.confinement import confine, missing_mechanisms
 
 # Exit codes
 CANNOT_RENDER: Final = 3
@@ -38,14 +41,42 @@ _MAX_CPU_S: Final = 5
 _MAX_LONG_CPU_S: Final = 20
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
+_MODULES: Final = {
+    "text": (".texts",),
+    "words": (".documents", "encodings.cp437", "encodings.utf_16_le", "pypdfium2"),
+    "sizes": (".image_sizes",),
+}
+_PICTURE_MODULES: Final = (".images", "pillow_heif", "pypdfium2")
 
 
 def main() -> None:
     kind, path = sys.argv[1:]
-    _limit_resources()
+    prepare(kind)
+    limit_resources()
+    render_input(kind, path)
+
+
+@cache
+def prepare(kind: str) -> None:
+    """Load what all files of a kind need."""
     if sys.version_info >= (3, 15):
         # Lazy imports would happen when files can no longer be opened.
         sys.set_lazy_imports_filter(lambda *_: False)
+    missing_mechanisms()  # loads libseccomp
+    _module_directories()
+    # A broken library is reported by the children that need it.
+    with contextlib.suppress(ImportError, OSError):
+        for name in _MODULES.get(kind, _PICTURE_MODULES):
+            import_module(name, __package__)
+        if kind == "text":
+            from penncloud.services.previews import texts
+
+            # The libraries compile their patterns at the first use.
+            for path in ("/sample.md", "/sample.txt"):
+                texts.render(path, b"sample", is_cut=False)
+
+
+def render_input(kind: str, path: str) -> NoReturn:
     content = sys.stdin.buffer.read()
     render: Callable[[bytes], bytes]
     codes: dict[type[Exception], int] = {MemoryError: TOO_LARGE}
@@ -87,7 +118,7 @@ def main() -> None:
     os._exit(0)
 
 
-def _limit_resources() -> None:
+def limit_resources() -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     os.nice(10)
     # If memory is low, the kernel ends this process first.
@@ -106,6 +137,7 @@ def _limit_time(cpu_s: int) -> None:
     resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_LONG_CPU_S + 1))
 
 
+@cache
 def _module_directories() -> list[str]:
     """Return the directories of libraries and of this package, but not a checkout, which can hold a cloud."""
     package = Path(__file__).parents[2]

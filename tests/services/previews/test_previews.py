@@ -16,7 +16,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.previews.renderer import CannotRender, Kind, Renderer, RenderingFailed
-from tests.harness.environment import SkippingReactor
+from tests.services.previews.test_forking import WatchingReactor, until
 
 RED, BLUE = (200, 0, 0), (0, 0, 200)
 
@@ -145,18 +145,14 @@ class RendererTests(TestCase):
 
     async def test_child_is_killed_for_lack_of_memory(self) -> None:
         """The file can be rendered later."""
-        started: list[int] = []
-
-        class Watching(SkippingReactor):
-            def spawnProcess(self, *args: Any, **options: Any) -> None:
-                started.append(reactor.spawnProcess(*args, **options).pid)
+        watching = WatchingReactor(self)
 
         async def content() -> AsyncGenerator[bytes, None]:
-            os.kill(started[0], signal.SIGKILL)
+            os.kill((await until(watching.children))[0], signal.SIGKILL)
             yield image_file((64, 64))
 
         with self.assertRaises(RenderingFailed):
-            await Renderer(Watching(reactor)).render("ann", "thumbnail", "", content())
+            await Renderer(watching).render("ann", "thumbnail", "", content())
 
     async def test_errors_of_the_source(self) -> None:
         """If the content cannot be read, the child ends, and the error is passed on."""
