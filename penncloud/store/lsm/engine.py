@@ -53,7 +53,7 @@ from penncloud.store.lsm.sizes import Estimate, estimate, has_foreign_rows, spli
 from penncloud.store.lsm.snapshot import Snapshot
 from penncloud.store.lsm.store import Store
 from penncloud.store.lsm.tablet import ScannedCell
-from penncloud.store.lsm.tombstones import TombstoneRemover
+from penncloud.store.lsm.tombstones import SEARCH_AFTER, TombstoneRemover, find_gaps
 from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport
 from penncloud.store.lsm.value_collector import ValueCollector
 from penncloud.store.lsm.values import with_values
@@ -379,6 +379,8 @@ class Engine:
         store = self._store
         found = self._tablets.get(tablet) or store.tablet(tablet)
         store.memory_bytes += found.commit(version)
+        if len(found.active.deleted) - found.active.searched >= SEARCH_AFTER:
+            find_gaps(found)
         self._flusher.committed(found)
 
     # -- reading ------------------------------------------------------------------------------

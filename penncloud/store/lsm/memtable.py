@@ -21,11 +21,13 @@ from sortedcontainers import SortedList
 
 from penncloud.store.lsm.entry import (
     CELL_OVERHEAD_BYTES,
+    DeleteEffect,
     Entry,
     PutEffect,
     PutReference,
     size_of,
 )
+from penncloud.store.lsm.gaps import Gaps
 from penncloud.store.lsm.keys import ABOVE_ALL, pack
 
 
@@ -77,6 +79,8 @@ class Memtable:
         self.entries = 0
         # Deleted keys. Some may have been written again.
         self.deleted: list[bytes] = []
+        # Around so many of them, gaps have been searched, see `tombstones`.
+        self.searched = 0
         self._slots: dict[bytes, Slot] = {}
         # Returns the slot of a key, or None. Every read calls this, so it is the dictionary's own method.
         self.get: Callable[[bytes], Slot | None] = self._slots.get
@@ -89,8 +93,8 @@ class Memtable:
     def __len__(self) -> int:
         return len(self._slots)
 
-    def apply(self, entries: Iterable[Entry]) -> None:
-        """Apply the effects of committed entries, in order."""
+    def apply(self, entries: Iterable[Entry], gaps: Gaps | None = None) -> None:
+        """Apply the effects of committed entries, in order. Written cells are taken out of `gaps`."""
         slots, get, new = self._slots, self.get, self._new_keys
         added_bytes = count = 0
         for entry in entries:
@@ -110,6 +114,8 @@ class Memtable:
                 else:
                     slots[key] = Tombstone(version)
                     self.deleted.append(key)
+                if gaps is not None and type(effect) is not DeleteEffect:
+                    gaps.fill(key)
                 if old is None:
                     new.append(key)
                     added_bytes += len(key) + CELL_OVERHEAD_BYTES

@@ -14,6 +14,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.bloom import probe_of
 from penncloud.store.lsm.entry import Entry, size_of
 from penncloud.store.lsm.errors import TableDamaged, TabletDamaged
+from penncloud.store.lsm.gaps import MIN_GAP_CELLS, Gaps
 from penncloud.store.lsm.keys import ABOVE_ALL, hash_key, pack, row_interval, unpack
 from penncloud.store.lsm.manifest import TabletState
 from penncloud.store.lsm.memtable import LargeCell, Memtable, Slot, StoredCell, Tombstone
@@ -85,6 +86,7 @@ class TabletStore:
     unflushed: int = 0
     # Tombstones that scans have stepped over since the last removal, see `tombstones`.
     tombstone_steps: int = 0
+    gaps: Gaps = field(factory=Gaps)
     # `Engine.void` is in progress: the log may already say that entries in `pending` are void.
     voiding: bool = False
     # The tablet is being split, dropped or replaced: appends are refused.
@@ -199,7 +201,7 @@ class TabletStore:
         # Versions are contiguous, and the first pending entry follows the last committed one.
         taken = [pending.popleft().entry for _ in range(version - self.committed)]
         before = active.size_bytes
-        active.apply(taken)
+        active.apply(taken, self.gaps or None)
         last = taken[-1]
         assert last.version == version
         self.committed, self.committed_epoch = version, last.entry_epoch
@@ -261,10 +263,31 @@ class TabletStore:
     ) -> Iterator[ScannedCell]:
         """Return the cells of a row with start <= column < stop (empty: to the end)."""
         self.check()
-        interval = row_interval(row, start, stop)
-        return scan_cells(
-            self.sources, *interval, reverse, self, max_value=max_value, on_tombstones=on_tombstones
-        )
+        runs = self.runs(*row_interval(row, start, stop), reverse)
+        return chain.from_iterable(_cells_of(runs, self, max_value, on_tombstones))
+
+    def runs(self, first: bytes, last: bytes, reverse: bool) -> Iterator[list[tuple[bytes, Slot]]]:
+        """Return the merged slots with first <= key < last. Jump over known gaps, and record new ones."""
+        # The scan has met no cell since this key, and so many tombstones.
+        empty_from, tombstones = None, 0
+        while first < last:
+            for run in merged_runs([s.runs(first, last, reverse) for s in self.sources], reverse):
+                yield run
+                key, slot = run[-1]
+                if type(slot) is not Tombstone:
+                    empty_from = None
+                    continue
+                if empty_from is None or has_cells(run):
+                    empty_from, tombstones = key, 0
+                elif (tombstones := tombstones + len(run)) >= MIN_GAP_CELLS:
+                    self.gaps.add(empty_from, key)
+                gap = self.gaps.around(key)
+                if gap is not None and (gap[0] < key if reverse else key + b"\0" < gap[1]):
+                    first, last = (first, gap[0]) if reverse else (gap[1], last)
+                    tombstones = MIN_GAP_CELLS
+                    break
+            else:
+                return
 
     def scan_from(self, row: bytes, col: bytes, max_value: int | None) -> Iterator[ScannedCell]:
         """Return the cells of the tablet from (row, col) on, in the order of keys."""
@@ -308,30 +331,26 @@ def scan_cells(
     owner: TabletStore,
     *,
     max_value: int | None = None,
-    on_tombstones: OnTombstones | None = None,
 ) -> Iterator[ScannedCell]:
     """Return the cells with first <= key < last.
 
     Only the first `max_value` bytes of large values are read. Raises TabletDamaged.
     """
-    return chain.from_iterable(
-        _scan_runs(
-            sources, first, last, reverse, owner, max_value=max_value, on_tombstones=on_tombstones
-        )
-    )
+    runs = merged_runs([source.runs(first, last, reverse) for source in sources], reverse)
+    return chain.from_iterable(_cells_of(runs, owner, max_value, None))
 
 
-def _scan_runs(
-    sources: Sequence[Source],
-    first: bytes,
-    last: bytes,
-    reverse: bool,
+def has_cells(run: list[tuple[bytes, Slot]]) -> bool:
+    """Return whether a run has anything but tombstones."""
+    return {type(slot) for _, slot in run} != {Tombstone}
+
+
+def _cells_of(
+    runs: Iterator[list[tuple[bytes, Slot]]],
     owner: TabletStore,
-    *,
     max_value: int | None,
     on_tombstones: OnTombstones | None,
 ) -> Iterator[list[ScannedCell]]:
-    runs = merged_runs([source.runs(first, last, reverse) for source in sources], reverse)
     row, prefix, length = b"", ABOVE_ALL, 0
     tombstones = 0
     try:

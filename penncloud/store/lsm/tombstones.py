@@ -1,24 +1,32 @@
-"""Removes the tombstones of a tablet when they slow down its scans.
+"""Keeps tombstones from slowing down scans.
 
 A tombstone needs little space, so it can stay for a long time before the size of the tables causes a
 compaction. But each scan of its range steps over it, and over the cell that it hides.
 
-The tombstones that scans step over are counted for each tablet. When that work has reached a share of the
-work of a compaction, the tablet is flushed, which drops the tombstones that hide nothing, as in a queue. If
-many remain, all its tables are merged. So the effort is proportional to what the scans have wasted, and
-tombstones that nobody scans cause none.
+Scans jump over adjacent tombstones, see `gaps`. Each scan records the gaps that it crosses. After many
+deletions in one row, `find_gaps` records them at once, so the first reader does not pay for them either.
+
+That leaves tombstones between cells, and gaps that a restart has forgotten. The tombstones that scans step
+over are counted for each tablet. When that work has reached a share of the work of a compaction, the tablet
+is flushed, which drops the tombstones that hide nothing. If many remain, all its tables are merged. So the
+effort is proportional to what the scans have wasted.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from itertools import pairwise
 from typing import Final
 
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.store.lsm.errors import TableDamaged
+from penncloud.store.lsm.keys import row_interval, unpack
+from penncloud.store.lsm.memtable import Slot
 from penncloud.store.lsm.store import Store
-from penncloud.store.lsm.tablet import MANY_TOMBSTONES, TabletStore
+from penncloud.store.lsm.tablet import MANY_TOMBSTONES, TabletStore, has_cells
 
 # Tombstones that scans step over before a removal: at least so many, and this share (a divisor) of the cells.
 MIN_STEPS: Final = 1000
@@ -28,6 +36,33 @@ _BYTES_PER_CELL: Final = 512
 # The pause after a removal, relative to its duration, and at least.
 _PAUSE_FACTOR: Final = 4
 MIN_PAUSE_S: Final = 0.5
+# Gaps are searched after so many deletions in a tablet, among at most so many of the latest.
+SEARCH_AFTER: Final = 128
+_MAX_SEARCHED: Final = 16_384
+# A search starts at one of so many deleted keys, so scattered deletions cost little.
+_SEARCH_EVERY: Final = 32
+
+
+def find_gaps(tablet: TabletStore) -> None:
+    """Record the gaps that the latest deletions have left. The work is proportional to their number."""
+    active = tablet.active
+    keys = sorted(active.deleted[active.searched :][-_MAX_SEARCHED:])
+    active.searched = len(active.deleted)
+    # This runs within a commit. Damage is reported when a reader or the scrubber meets it.
+    with suppress(TableDamaged):
+        for key, later in pairwise(keys[::_SEARCH_EVERY]):
+            first, last = row_interval(unpack(key)[0], b"", b"")
+            if later < last and tablet.gaps.around(key) is None:
+                _cross_gap(tablet.runs(key, last, False), 2 * len(keys))
+                if gap := tablet.gaps.around(later):
+                    _cross_gap(tablet.runs(first, gap[1], True), 2 * len(keys))
+
+
+def _cross_gap(runs: Iterator[list[tuple[bytes, Slot]]], max_steps: int) -> None:
+    for run in runs:
+        max_steps -= len(run)
+        if max_steps < 0 or has_cells(run):
+            return
 
 
 class TombstoneRemover:

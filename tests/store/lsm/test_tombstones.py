@@ -2,6 +2,7 @@
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.lsm.gaps import Gaps
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.tombstones import MIN_PAUSE_S, MIN_STEPS
@@ -30,7 +31,8 @@ class RemovalTests(SynchronousTestCase):
         self.write([delete("inbox", col) for col in cols])
 
     def scan(self):
-        """Return how many blocks the scan has used."""
+        """Return how many blocks the scan has used. It knows no gaps, as after a restart."""
+        self.engine._store.tablet(1).gaps = Gaps()
         metric = self.machine.metric
         before = metric("cache_hits") + metric("cache_misses")
         self.assertEqual([cell.col for cell in self.engine.scan(1, b"inbox")], [b"z"])
