@@ -45,8 +45,8 @@ class PostgresServer:
         self._run("initdb", ["--auth=trust", "--no-sync", "--username=postgres"])
         self.start()
 
-    def _run(self, program: str, options: Sequence[str]) -> None:
-        command = [str(BINARIES[0] / program), f"--pgdata={self._directory}/data", *options]
+    def _run(self, program: str, options: Sequence[str], data: str = "data") -> None:
+        command = [str(BINARIES[0] / program), f"--pgdata={self._directory}/{data}", *options]
         subprocess.run(
             command, check=True, capture_output=True, cwd=self._directory, user=self._user
         )
@@ -63,6 +63,19 @@ class PostgresServer:
         pid = int(Path(self._directory, "data", "postmaster.pid").read_text("ascii").split()[0])
         os.kill(pid, signal.SIGQUIT)
         wait_until(lambda: not Path(f"/proc/{pid}").exists(), "PostgreSQL runs", PATIENCE_S)
+
+    def copy_to_standby(self) -> None:
+        """Create a standby that receives no later commits."""
+        options = [f"--dbname={self._url('postgres')}", "--checkpoint=fast", "--no-sync"]
+        self._run("pg_basebackup", [*options, "--write-recovery-conf"], "standby")
+
+    def fail_over(self) -> None:
+        """Kill the server, and promote the standby at its address."""
+        self.kill()
+        shutil.rmtree(Path(self._directory, "data"))
+        Path(self._directory, "standby").rename(Path(self._directory, "data"))
+        self.start()
+        self._run("pg_ctl", ["promote", "--wait"])
 
     def stop(self) -> None:
         """Stop the server and delete its data."""

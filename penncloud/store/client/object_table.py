@@ -77,6 +77,13 @@ class ObjectTable:
         cells = [await self.get(row, col, deadline_s=deadline_s) for col in cols]
         return [cell and evolve(cell, value=cell.value[:max_value]) for cell in cells]
 
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        """Objects have no stamps."""
+        stamps = await self._table.row_stamps(rows, deadline_s=deadline_s)
+        return [0 if _is_object(row) else stamp for row, stamp in zip(rows, stamps, strict=True)]
+
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None
     ) -> int:

@@ -1,4 +1,4 @@
-"""Reads and mutations of the table in a PostgreSQL database, for use in threads.
+"""Reads and mutations of the table in a PostgreSQL database.
 
 Rows are distributed by their hash among `SHARDS` shards, which correspond to the tablets of a cluster.
 The first connection creates these tables:
@@ -37,9 +37,11 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import psycopg
 from psycopg import errors
+from psycopg.pq import ExecStatus
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.store.client.postgres_reader import Query, Reader, Rows
 from penncloud.store.lsm.entry import DeleteEffect, Effect, PutEffect
 from penncloud.store.placement.tablets import HASH_SPACE, row_hash
 from penncloud.store.server.decide import NO_CELL, CellState, decide
@@ -76,6 +78,13 @@ _SETTINGS: Final = (
     "idle_in_transaction_session_timeout = '10s'",
     "statement_timeout = '60s'",
 )
+_TRANSIENT: Final = (
+    psycopg.OperationalError,
+    psycopg.InterfaceError,
+    errors.ReadOnlySqlTransaction,
+    errors.IdleInTransactionSessionTimeout,
+    errors.InvalidSqlStatementName,
+)
 _SCHEMA: Final = (
     "create table if not exists shards (id int primary key, version bigint not null)",
     "create table if not exists cells (shard int, row bytea, col bytea, version bigint not null,"
@@ -97,7 +106,7 @@ GET: Final = "select version, value from cells where shard = %s and row = %b and
 # these subqueries, it looks up each whole key.
 _KEYS: Final = "(select %s::int as shard, %b::bytea as row, unnest(%b::bytea[]) as col) as wanted"
 _HAS_KEY: Final = "cells.shard = wanted.shard and cells.row = wanted.row and cells.col = wanted.col"
-# A source for `scan_cells`.
+# A source for `scan_query`.
 IN_COLUMNS: Final = (
     f"(select cell.* from {_KEYS}, lateral (select * from cells where {_HAS_KEY} limit 1) as cell)"
     " as found"
@@ -182,6 +191,7 @@ class Session:
         self._name = new_name()
         self._seq = 0
         self._connection: Connection | None = None
+        self._reader: Reader | None = None
         self._has_warning = False
         self._is_aborted = False
 
@@ -196,23 +206,13 @@ class Session:
             self._begin_again()
         try:
             if self._connection is None or self._connection.closed:
+                self.close()
                 self._connection = open_connection(self._url)
                 self._connection.add_notice_handler(self._notice)
             return function(self._connection)
-        except errors.DiskFull as error:
-            self.close()
-            raise StorageFull(_message(error)) from error
-        except (
-            psycopg.OperationalError,
-            psycopg.InterfaceError,
-            errors.ReadOnlySqlTransaction,
-            errors.IdleInTransactionSessionTimeout,
-        ) as error:
-            self.close()
-            raise Retry(_message(error)) from error
         except psycopg.Error as error:
             self.close()
-            raise StorageFailed(error.sqlstate or "SQL", _message(error)) from error
+            raise _translated(error) from error
 
     def _begin_again(self) -> None:
         """Use a new name and connection after `abort`."""
@@ -286,7 +286,7 @@ class Session:
             [[version]] = locked.fetchall()
             results = earlier.fetchall() if earlier is not None else []
             if results:
-                reply = Ok(results[0][0], sums=tuple(results[0][1]))
+                reply: Reply = Ok(results[0][0], sums=tuple(results[0][1]))
             else:
                 found = {} if cells is None else {col: cell for col, *cell in cells.fetchall()}
 
@@ -294,22 +294,47 @@ class Session:
                     return tuple(found[col]) if col in found else NO_CELL
 
                 decision = decide(mutation, read_cell, version)
-                if not isinstance(decision.reply, Ok):
-                    connection.execute("rollback")
-                    return decision.reply
                 reply = decision.reply
-                _write(connection, shard, version, decision.effects)
-            result = self._name, self._seq, reply.version, list(reply.sums)
-            connection.execute(_SET_RESULT, result)
-            connection.execute("commit")
+                if isinstance(reply, Ok):
+                    _write(connection, shard, version, decision.effects)
+            if isinstance(reply, Ok):
+                result = self._name, self._seq, reply.version, list(reply.sums)
+                connection.execute(_SET_RESULT, result)
+                connection.execute("commit")
+                return reply
+        # If the driver saw the rollback, it would discard all prepared statements, also those of the reader.
+        if connection.pgconn.exec_(b"rollback").status != ExecStatus.COMMAND_OK:
+            self.close()
         return reply
 
     def close(self) -> None:
+        if self._reader is not None:
+            self._reader.close()
+            self._reader = None
         if self._connection is not None:
             self._connection.close()
             self._connection = None
 
     # -- in the reactor --------------------------------------------------------------------------
+
+    @property
+    def is_open(self) -> bool:
+        """Whether `read` can be called. If not, `run` connects."""
+        return self._connection is not None and not self._is_aborted
+
+    async def read(self, reactor: Any, queries: Sequence[Query]) -> list[Rows]:
+        """Return the rows of each query. Raises the errors of `run`."""
+        if self._connection is None or self._is_aborted:
+            raise Retry("the connection has been closed")
+        try:
+            if self._reader is None:
+                self._reader = Reader(reactor, self._connection)
+            return await self._reader.execute(queries)
+        except BaseException as error:
+            self.close()
+            if isinstance(error, psycopg.Error):
+                raise _translated(error) from error
+            raise
 
     def abort(self) -> None:
         """Abort the call in progress. Its outcome is unknown, and it must not be repeated."""
@@ -381,6 +406,14 @@ def _create_schema(connection: Connection) -> None:
         raise Retry("another connection creates the tables") from error
 
 
+def _translated(error: psycopg.Error) -> PennCloudError:
+    if isinstance(error, errors.DiskFull):
+        return StorageFull(_message(error))
+    if isinstance(error, _TRANSIENT):
+        return Retry(_message(error))
+    return StorageFailed(error.sqlstate or "SQL", _message(error))
+
+
 def _message(error: psycopg.Error) -> str:
     return " ".join(str(error).split()) or type(error).__name__
 
@@ -419,8 +452,7 @@ def _write(connection: Connection, shard: int, version: int, effects: Sequence[E
         connection.execute(_DELETE_CELLS, (shard, deletes[0].row, columns))
 
 
-def scan_cells(
-    connection: Connection,
+def scan_query(
     condition: str,
     arguments: Sequence[object],
     limit: int,
@@ -428,13 +460,16 @@ def scan_cells(
     *,
     reverse: bool = False,
     source: str = "cells",
-) -> Cells:
-    """Return up to `limit` cells, and fewer if they exceed MAX_SCAN_BYTES."""
+) -> Query:
+    """Return the query for up to `limit` cells, and fewer if they exceed MAX_SCAN_BYTES."""
     shown = MAX_VALUE_BYTES if max_value is None else max_value
     order = "row desc, col desc" if reverse else "row, col"
     query = _SCAN.format(source=source, condition=condition, order=order)
-    parameters = (MAX_SCAN_BYTES, shown, shown, *arguments, limit + 1)
-    rows = connection.cursor(binary=True).execute(query, parameters).fetchall()
+    return query, (MAX_SCAN_BYTES, shown, shown, *arguments, limit + 1)
+
+
+def cells_of(rows: Rows, limit: int) -> Cells:
+    """Return the result of a `scan_query`."""
     cells = []
     for row, col, version, size, value in rows[:limit]:
         if value is None:

@@ -1,9 +1,10 @@
 """The table in a PostgreSQL database (see `postgres_session`).
 
-The driver blocks, so each connection has a thread. Watches poll the versions of their shards: `NOTIFY` takes
-a lock that all commits wait for, and other databases lack it. The marks of a shard's last mutations tell
-which watches to call; if they have a gap, as after a write of 0.3, all are called. A frontend also polls
-before it sends live updates, so that no message overtakes a logout.
+Reads run in the reactor (see `postgres_reader`). Connecting and mutations block, so they run in threads.
+
+Watches poll the versions of their shards (see `postgres_changes`): `NOTIFY` takes a lock that all commits
+wait for, and other databases lack it. A frontend also polls before it sends live updates, so that no message
+overtakes a logout.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
 from attrs import define
-from twisted.internet.defer import Deferred, DeferredSemaphore, gatherResults
+from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.task import LoopingCall, deferLater
 from twisted.internet.threads import deferToThreadPool
@@ -23,22 +24,24 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.backoff import Backoff
 from penncloud.store.client.mutations import MutationMethods
+from penncloud.store.client.postgres_changes import CHANGES, Stamps, marks_since
+from penncloud.store.client.postgres_reader import Query, Rows
 from penncloud.store.client.postgres_session import (
     FROM_CELL,
     FROM_COLUMN,
     GET,
     IN_COLUMNS,
-    MARK_BYTES,
     SHARDS,
-    Connection,
     Retry,
     Session,
+    cells_of,
     row_mark,
-    scan_cells,
+    scan_query,
     shard_of,
 )
 from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page
+from penncloud.store.client.turns import Turns
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap
 from penncloud.store.table import (
     Cell,
@@ -60,13 +63,8 @@ CONNECTIONS: Final = 8
 DEFAULT_DEADLINE_S: Final = 15.0
 # Interval at which the versions of watched rows are read.
 WATCH_INTERVAL_S: Final = 0.25
-_CHANGES: Final = """
-select id, shards.version, case when changes.version = shards.version then marks else '' end
-from shards join changes on shard = id where id = any(%s)"""
 _FIRST_PAUSE_S: Final = 0.01
 _LONGEST_PAUSE_S: Final = 0.5
-# Requests that wait for a connection.
-_MAX_WAITING: Final = 1000
 
 _T = TypeVar("_T")
 _log = Logger()
@@ -87,8 +85,8 @@ class _Watch:
 
     def may_have_changed(self, version: int, marks: bytes) -> bool:
         """`marks` are those of the last mutations up to `version`, the latest first."""
-        size = (version - self.seen) * MARK_BYTES
-        return self.seen < 0 or not 0 <= size <= len(marks) or self.mark in marks[:size]
+        changed = marks_since(self.seen, version, marks)
+        return changed is None or self.mark in changed
 
 
 class PostgresTable(ReadMethods, MutationMethods):
@@ -102,7 +100,8 @@ class PostgresTable(ReadMethods, MutationMethods):
             Session(url, lambda: environment.entropy(12).hex()) for _ in range(CONNECTIONS)
         ]
         self._idle = list(self._sessions)
-        self._free = DeferredSemaphore(CONNECTIONS)
+        self._turns = Turns(self._reactor, CONNECTIONS, "the database")
+        self._stamps = Stamps(self._reactor, self._read)
         self._is_stopped = False
         self._trigger: object = None
         # A dict as an ordered set.
@@ -132,7 +131,7 @@ class PostgresTable(ReadMethods, MutationMethods):
             self._watching.stop()
         for session in self._sessions:
             session.abort()
-        await gatherResults([self._free.acquire() for _ in range(CONNECTIONS)])
+        await self._turns.close()
         for session in self._sessions:
             session.close()
         if self._trigger is not None:
@@ -149,33 +148,32 @@ class PostgresTable(ReadMethods, MutationMethods):
 
     async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
         check_cell_name(row, col)
-
-        def read(connection: Connection) -> Any:
-            cursor = connection.cursor(binary=True)
-            return cursor.execute(GET, (shard_of(row), row, col)).fetchone()
-
-        found = await self._read(read, deadline_s)
-        return None if found is None else Cell(col, found[0], found[1], len(found[1]))
+        [rows] = await self._read([(GET, (shard_of(row), row, col))], deadline_s)
+        for version, value in rows:
+            return Cell(col, version, value, len(value))
+        return None
 
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
         row, cols, max_value = request.row, list(request.cols), request.max_value
+        queries = []
+        if cols:
+            arguments = shard_of(row), row, cols
+            queries.append(scan_query("true", arguments, len(cols), max_value, source=IN_COLUMNS))
+        for each in request.ranges:
+            queries.append(scan_query(*_within(row, each.start, each.stop), each.limit, max_value))
+        results = await self._read(queries, deadline_s)
+        found = cells_of(results.pop(0) if cols else [], len(cols))
+        for each, rows in zip(request.ranges, results, strict=True):
+            if found.more:
+                break
+            page = cells_of(rows, each.limit)
+            found = Cells(found.cells + page.cells, page.more and len(page.cells) < each.limit)
+        return expect_page(found)
 
-        def read(connection: Connection) -> Cells:
-            found = Cells((), more=False)
-            if cols:
-                arguments = shard_of(row), row, cols
-                found = scan_cells(
-                    connection, "true", arguments, len(cols), max_value, source=IN_COLUMNS
-                )
-            for each in request.ranges:
-                if found.more:
-                    break
-                within = _within(row, each.start, each.stop)
-                page = scan_cells(connection, *within, each.limit, max_value)
-                found = Cells(found.cells + page.cells, page.more and len(page.cells) < each.limit)
-            return found
-
-        return expect_page(await self._read(read, deadline_s))
+    async def row_stamps(
+        self, rows: Sequence[bytes], *, deadline_s: float | None = None
+    ) -> list[int]:
+        return await self._stamps.of(rows, DEFAULT_DEADLINE_S if deadline_s is None else deadline_s)
 
     async def scan(
         self,
@@ -189,12 +187,9 @@ class PostgresTable(ReadMethods, MutationMethods):
         deadline_s: float | None = None,
     ) -> Page:
         check_scan(row, limit)
-        condition, arguments = _within(row, start, stop)
-
-        def read(connection: Connection) -> Cells:
-            return scan_cells(connection, condition, arguments, limit, max_value, reverse=reverse)
-
-        return expect_page(await self._read(read, deadline_s))
+        query = scan_query(*_within(row, start, stop), limit, max_value, reverse=reverse)
+        [rows] = await self._read([query], deadline_s)
+        return expect_page(cells_of(rows, limit))
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         watch = _Watch(self._watches, shard_of(row), row_mark(row), callback)
@@ -230,16 +225,14 @@ class PostgresTable(ReadMethods, MutationMethods):
     async def _poll(self) -> None:
         """Call the callbacks of the rows that may have changed."""
         shards = list({watch.shard for watch in self._watches})
-
-        def read(connection: Connection) -> dict[int, tuple[int, bytes]]:
-            found = connection.cursor(binary=True).execute(_CHANGES, (shards,)).fetchall()
-            return {shard: (version, marks) for shard, version, marks in found}
-
+        if not shards:
+            return
         try:
-            changes = await self._read(read, None)
+            [rows] = await self._read([(CHANGES, [shards])])
         except PennCloudError as error:
             _log.warn("cannot check watched rows: {error}", error=str(error))
             return
+        changes = {shard: (version, marks) for shard, version, marks in rows}
         for watch in list(self._watches):
             version, marks = changes.get(watch.shard, (watch.seen, b""))
             has_changed = version != watch.seen and watch.may_have_changed(version, marks)
@@ -253,9 +246,7 @@ class PostgresTable(ReadMethods, MutationMethods):
     async def advance_version(self, tablet: int, minimum: int) -> bool:
         """Increase the version of a tablet to at least `minimum`."""
         query = "update shards set version = greatest(version, %s) where id = %s"
-        await self._read(
-            lambda connection: connection.execute(query, (minimum, tablet - 1)), deadline_s=None
-        )
+        await self._read([(query, (minimum, tablet - 1))])
         return True
 
     async def tablet_map(self) -> TabletMap:
@@ -280,35 +271,39 @@ class PostgresTable(ReadMethods, MutationMethods):
         deadline_s: float | None = None,
     ) -> Cells:
         """Return cells of a tablet from (row, col) on, in the order of (row, column)."""
-        arguments = tablet - 1, row, col
-        return await self._read(
-            lambda connection: scan_cells(connection, FROM_CELL, arguments, limit, max_value),
-            deadline_s,
-        )
+        query = scan_query(FROM_CELL, (tablet - 1, row, col), limit, max_value)
+        [rows] = await self._read([query], deadline_s)
+        return cells_of(rows, limit)
 
     # -- requests --------------------------------------------------------------------------------
 
-    async def _read(self, function: Callable[[Connection], _T], deadline_s: float | None) -> _T:
-        return await self._request(lambda session, _: session.run(function), deadline_s)
+    async def _read(self, queries: Sequence[Query], deadline_s: float | None = None) -> list[Rows]:
+        async def attempt(session: Session) -> list[Rows]:
+            if not session.is_open:
+                await deferToThreadPool(self._reactor, self._threads, session.run, lambda _: None)
+            return await session.read(self._reactor, queries)
+
+        return await self._request(
+            lambda session, _: Deferred.fromCoroutine(attempt(session)), deadline_s
+        )
 
     async def _mutate(self, request: Mutation, deadline_s: float | None) -> Reply:
         return await self._request(
-            lambda session, is_repeated: session.mutate(request, is_repeated=is_repeated),
+            lambda session, is_repeated: deferToThreadPool(
+                self._reactor, self._threads, session.mutate, request, is_repeated=is_repeated
+            ),
             deadline_s,
         )
 
     async def _request(
-        self, attempt: Callable[[Session, bool], _T], deadline_s: float | None
+        self, attempt: Callable[[Session, bool], Deferred[_T]], deadline_s: float | None
     ) -> _T:
-        """Call `attempt(session, is_repeated)` in a thread until it succeeds. Raises Unavailable."""
+        """Call `attempt(session, is_repeated)` until it succeeds. Raises Unavailable."""
         timeout_s = DEFAULT_DEADLINE_S if deadline_s is None else deadline_s
         deadline = self._reactor.seconds() + timeout_s
-        if len(self._free.waiting) >= _MAX_WAITING:
-            raise Unavailable("too many requests are waiting for the database")
-        try:
-            await self._free.acquire().addTimeout(timeout_s, self._reactor)
-        except DeferredTimeout:
-            raise Unavailable(f"all connections were busy for {timeout_s:g} s") from None
+        if self._is_stopped:
+            raise Unavailable("the client has been stopped")
+        await self._turns.acquire(timeout_s)
         session = self._idle.pop()
         running: Deferred[_T] | None = None
         try:
@@ -318,16 +313,19 @@ class PostgresTable(ReadMethods, MutationMethods):
                 if self._is_stopped:
                     raise Unavailable("the client has been stopped")
                 remaining_s = deadline - self._reactor.seconds()
-                running = deferToThreadPool(
-                    self._reactor, self._threads, attempt, session, is_repeated
-                )
+                running = attempt(session, is_repeated)
                 try:
-                    return await _with_timeout(running, max(remaining_s, 0.0), self._reactor)
+                    result = await _with_timeout(running, max(remaining_s, 0.0), self._reactor)
                 except DeferredTimeout:
                     session.abort()
                     raise Unavailable(f"no reply within {timeout_s:g} s") from None
                 except Retry as error:
                     reason = str(error)
+                else:
+                    self._turns.answered()
+                    return result
+                # The server may be back in an earlier state, such as a snapshot of its virtual machine.
+                self._stamps.forget()
                 is_repeated = True
                 pause_s = backoff.next_s()
                 if self._reactor.seconds() + pause_s >= deadline:
@@ -335,12 +333,12 @@ class PostgresTable(ReadMethods, MutationMethods):
                     raise Unavailable(f"{reason} (for {timeout_s:g} s)")
                 await deferLater(self._reactor, pause_s)
         finally:
-            # After a timeout the thread may still use the session.
+            # After a timeout the attempt may still use the session.
             _when_done(running, lambda: self._release(session))
 
     def _release(self, session: Session) -> None:
         self._idle.append(session)
-        self._free.release()
+        self._turns.release()
 
 
 def _within(row: bytes, start: bytes, stop: bytes) -> tuple[str, list[object]]:
@@ -363,7 +361,7 @@ def _with_timeout(running: Deferred[_T], timeout_s: float, clock: Any) -> Deferr
 
 
 def _when_done(running: Deferred[Any] | None, function: Callable[[], None]) -> None:
-    if running is None:
+    if running is None or running.called:
         function()
     else:
         running.addBoth(lambda _: function())

@@ -40,6 +40,7 @@ from penncloud.store.client.s3_responses import (
     S3Error,
     Transient,
 )
+from penncloud.store.client.turns import Turns
 from penncloud.store.table import StorageFailed, StorageFull, Unavailable
 
 BucketUrl = bucket_url.BucketUrl  # offered under this name
@@ -49,7 +50,10 @@ DEFAULT_DEADLINE_S: Final = 30.0
 # An attempt that takes longer is repeated.
 _ATTEMPT_S: Final = 15.0
 _CONNECT_TIMEOUT_S: Final = 3.0
-_MAX_IDLE_CONNECTIONS: Final = 16
+# Requests of one process at a time. Further ones wait.
+CONNECTIONS: Final = 64
+# Credentials are used for so long. botocore renews them at least ten minutes before they expire.
+_CREDENTIALS_S: Final = 10.0
 # Pages of a list can be empty, for example where a bucket with versions has many deleted objects.
 _MAX_EMPTY_PAGES: Final = 10_000
 _CONNECTION_ERRORS: Final = (
@@ -77,11 +81,14 @@ class Bucket:
         self._reactor = environment.reactor
         self._url = BucketUrl.parse(url)
         self._pool = HTTPConnectionPool(environment.reactor)
-        self._pool.maxPersistentPerHost = _MAX_IDLE_CONNECTIONS
+        self._pool.maxPersistentPerHost = CONNECTIONS
         agent = Agent(environment.reactor, connectTimeout=_CONNECT_TIMEOUT_S, pool=self._pool)
         self._client = HTTPClient(agent)
         self._session = Session()
         self._credentials_lock = DeferredLock()
+        self._signer: Any = None
+        self._signer_until = float("-inf")
+        self._turns = Turns(self._reactor, CONNECTIONS, "S3")
 
     async def stop(self) -> None:
         await self._pool.closeCachedConnections()
@@ -188,6 +195,7 @@ class Bucket:
         backoff = Backoff(self._environment.random)
         reason = ""
         while True:
+            await self._turns.acquire(max(round(deadline - self._reactor.seconds(), 1), 0.0))
             remaining_s = deadline - self._reactor.seconds()
             attempt = cancellable(Deferred.fromCoroutine(self._attempt(method, url, content)))
             try:
@@ -197,21 +205,26 @@ class Bucket:
                 reason = reason or "no response"
             except (Transient, *_CONNECTION_ERRORS) as error:
                 reason = str(error) or type(error).__name__
+            finally:
+                self._turns.release()
             pause_s = backoff.next_s()
             if self._reactor.seconds() + pause_s >= deadline:
                 raise Unavailable(f"S3: {reason} (for {timeout_s:g} s)")
             await deferLater(self._reactor, pause_s)
 
     async def _attempt(self, method: str, url: str, content: bytes) -> Response:
-        # Finding or renewing credentials can block. One request at a time does it, because the number of
-        # calls that can wait for a thread is limited.
-        async with self._credentials_lock:
-            credentials = await self._environment.run_in_thread(self._credentials)
+        if self._reactor.seconds() >= self._signer_until:
+            # Finding or renewing credentials can block. One request at a time does it, because the number of
+            # calls that can wait for a thread is limited.
+            async with self._credentials_lock:
+                credentials = await self._environment.run_in_thread(self._credentials)
+            self._signer = S3SigV4Auth(credentials, "s3", self._url.region)
+            self._signer_until = self._reactor.seconds() + _CREDENTIALS_S
         request = AWSRequest(method=method, url=url, data=content)
         if method == "PUT":  # Buckets with Object Lock require it.
             digest = hashlib.md5(content, usedforsecurity=False).digest()
             request.headers["Content-MD5"] = base64.b64encode(digest).decode()
-        S3SigV4Auth(credentials, "s3", self._url.region).add_auth(request)
+        self._signer.add_auth(request)
         headers = dict(request.headers.items())
         # The signature is not valid at another address, and treq would repeat a redirected PUT as a GET.
         response: Any = await self._client.request(
@@ -223,6 +236,7 @@ class Bucket:
 
         is_html = field("content-type").startswith("text/html")
         body = await treq.content(response)
+        self._turns.answered()
         return Response(response.code, body, is_html, field("x-amz-bucket-region"))
 
     def _credentials(self) -> Any:

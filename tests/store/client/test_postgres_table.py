@@ -27,7 +27,7 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.messages import Mutate, Put
 from tests.processes import pgbouncer
-from tests.processes.postgres import MISSING, shared_server
+from tests.processes.postgres import MISSING, PostgresServer, shared_server
 from tests.store import table_contract
 from tests.store.table_contract import raised
 from tests.waiting import PATIENCE_S, wait_until
@@ -39,12 +39,15 @@ class WithDatabase:
     """Gives a test case a new database."""
 
     def make_table(self) -> PostgresTable:
-        self.server = shared_server()
+        self.server = self.choose_server()
         self.direct_url = self.server.create_database()
         self.url = self.url_for_clients()
         self.administrator = psycopg.connect(self.direct_url, autocommit=True)
         self.addCleanup(self.administrator.close)
         return self.connect()
+
+    def choose_server(self) -> PostgresServer:
+        return shared_server()
 
     def url_for_clients(self) -> str:
         return self.direct_url

@@ -1,0 +1,72 @@
+"""The queue of requests that wait for a connection to a database or an S3 server."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Any, Final
+
+from twisted.internet.defer import Deferred
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+
+from penncloud.store.table import Unavailable
+
+# Each client of a process can have a few requests waiting.
+MAX_WAITING: Final = 20_000
+# Fewer can wait for a server that has not answered for `SILENT_S`.
+MAX_WAITING_IF_SILENT: Final = 1000
+SILENT_S: Final = 5.0
+
+
+class Turns:
+    """Lets `count` requests run at a time, in the order of their arrival. Errors name the `server`."""
+
+    def __init__(self, clock: Any, count: int, server: str) -> None:
+        self._clock = clock
+        self._count = self._free = count
+        self._server = server
+        self._waiting: OrderedDict[Deferred[None], None] = OrderedDict()
+        self._silent_since = 0.0
+        self._is_releasing = False
+
+    async def acquire(self, timeout_s: float) -> None:
+        """Wait for a turn, which must be released. Raises Unavailable."""
+        if self._free and not self._waiting:
+            if self._free == self._count:
+                self._silent_since = self._clock.seconds()
+            self._free -= 1
+            return
+        is_silent = self._clock.seconds() - self._silent_since >= SILENT_S
+        if len(self._waiting) >= (MAX_WAITING_IF_SILENT if is_silent else MAX_WAITING):
+            raise Unavailable(f"too many requests are waiting for {self._server}")
+        try:
+            await self._enqueue().addTimeout(timeout_s, self._clock)
+        except DeferredTimeout:
+            raise Unavailable(
+                f"all connections to {self._server} were busy for {timeout_s:g} s"
+            ) from None
+
+    def _enqueue(self) -> Deferred[None]:
+        turn: Deferred[None] = Deferred(self._waiting.pop)
+        self._waiting[turn] = None
+        return turn
+
+    def answered(self) -> None:
+        """Note that the server is alive."""
+        self._silent_since = self._clock.seconds()
+
+    def release(self) -> None:
+        self._free += 1
+        # Thousands of requests that fail at once must not call each other, as with `DeferredSemaphore`.
+        if self._is_releasing:
+            return
+        self._is_releasing = True
+        while self._free and self._waiting:
+            self._free -= 1
+            self._waiting.popitem(last=False)[0].callback(None)
+        self._is_releasing = False
+
+    async def close(self) -> None:
+        """Wait until all requests have ended. No others get a turn."""
+        busy, self._free = self._count - self._free, 0
+        for turn in [self._enqueue() for _ in range(busy)]:
+            await turn

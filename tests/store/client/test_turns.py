@@ -1,0 +1,112 @@
+"""A crowd waits for the connections to a database or an S3 server."""
+
+from twisted.internet.defer import Deferred, gatherResults
+from twisted.internet.task import Clock
+from twisted.trial.unittest import SynchronousTestCase, TestCase
+
+from penncloud.store.client import s3
+from penncloud.store.client.turns import MAX_WAITING, MAX_WAITING_IF_SILENT, SILENT_S, Turns
+from penncloud.store.table import Unavailable
+from tests.processes.postgres import MISSING
+from tests.store.client.fake_s3 import FakeS3
+from tests.store.client.test_postgres_table import WithDatabase
+from tests.store.table_contract import raised
+
+
+class UnsortedClock(Clock):
+    """Timers are added in order here. To sort thousands of them again and again takes minutes."""
+
+    def _sortCalls(self):
+        pass
+
+
+class TurnsTests(SynchronousTestCase):
+    def setUp(self):
+        self.clock = UnsortedClock()
+        self.turns = Turns(self.clock, 1, "the database")
+        self.clock.advance(1000)
+        self.successResultOf(self.acquire())
+
+    def acquire(self):
+        return Deferred.fromCoroutine(self.turns.acquire(15))
+
+    def test_requests_get_their_turns_in_order_up_to_a_bound(self):
+        served = []
+        for number in range(MAX_WAITING):
+            self.acquire().addCallback(lambda _, n=number: (served.append(n), self.turns.release()))
+        self.failureResultOf(self.acquire(), Unavailable)
+        self.turns.release()
+        self.assertEqual(served, list(range(MAX_WAITING)))
+
+    def test_fewer_wait_for_a_silent_server(self):
+        self.clock.advance(SILENT_S)
+        for _ in range(MAX_WAITING_IF_SILENT):
+            self.assertNoResult(self.acquire())
+        self.failureResultOf(self.acquire(), Unavailable)
+        self.turns.answered()
+        self.assertNoResult(self.acquire())
+
+    def test_request_leaves_the_queue_at_its_deadline(self):
+        late = self.acquire()
+        self.clock.advance(15)
+        self.failureResultOf(late, Unavailable)
+        self.turns.release()
+        self.successResultOf(self.acquire())
+
+
+class DatabaseTests(WithDatabase, TestCase):
+    skip = MISSING or None
+
+    async def test_thousands_of_reads_at_once_are_answered(self):
+        table = self.make_table()
+        await table.put(b"row", b"c", b"v")
+        cells = await gatherResults(
+            [Deferred.fromCoroutine(table.get(b"row", b"c", deadline_s=100)) for _ in range(3000)]
+        )
+        self.assertEqual({cell.value for cell in cells}, {b"v"})
+
+    async def test_stop_ends_all_that_wait(self):
+        table = self.make_table()
+        reads = [
+            Deferred.fromCoroutine(raised(Unavailable, table.get(b"row", b"c"))) for _ in range(900)
+        ]
+        await table.stop()
+        await gatherResults(reads)
+
+    async def test_read_that_waits_for_a_lock_ends_at_its_deadline(self):
+        table = self.make_table()
+        await table.put(b"row", b"c", b"v")
+        with self.administrator.transaction():
+            self.administrator.execute("lock table cells, shards")
+            await raised(Unavailable, table.get(b"row", b"c", deadline_s=0.1))
+            await raised(Unavailable, table.row_stamps([b"row"], deadline_s=0.1))
+        self.assertEqual((await table.get(b"row", b"c")).value, b"v")
+        self.assertNotEqual(await table.row_stamps([b"row"]), [0])
+
+    async def test_reads_keep_their_connection_after_a_failed_condition(self):
+        table, pids = self.make_table(), set()
+        query = "select pid from pg_stat_activity where datname = current_database()"
+        for _ in range(10):
+            await table.put(b"row", b"c", b"v")
+            self.assertFalse(await table.delete(b"row", b"missing"))
+            await table.get(b"row", b"c")
+            pids.update(self.administrator.execute(f"{query} and application_name = 'penncloud'"))
+        self.assertEqual(len(pids), 1)
+
+
+class BucketTests(TestCase):
+    async def test_crowd_shares_connections_and_credentials(self):
+        server, lookups = FakeS3(self), []
+
+        async def run_in_thread(function):
+            lookups.append(function)
+            return function()
+
+        bucket, answers, running = server.connect(run_in_thread=run_in_thread), [], []
+        server.objects["key"] = b"content"
+        server.on_request = lambda *_: running.append(len(server.requests) - len(answers))
+        reads = [Deferred.fromCoroutine(bucket.get("key")) for _ in range(200)]
+        await gatherResults([read.addCallback(answers.append) for read in reads])
+        self.assertEqual(answers, [b"content"] * 200)
+        self.assertLessEqual(max(running), s3.CONNECTIONS)
+        self.assertLess(len(lookups), 5)
