@@ -17,8 +17,9 @@ stream begins with one, which covers earlier changes.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from contextvars import copy_context
 from functools import partial
 from typing import Any, Final
 
@@ -29,15 +30,18 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import _begin as begin
 from penncloud.services.identity.logins.login_watches import LoginWatches, WatchedLogin
 from penncloud.services.identity.logins.sessions import Session, Sessions
 from penncloud.store.table import Table, Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import Feed, Feeds, FullyStampedFeed, Topic
+from penncloud.web.core.topics import Feed, Feeds, FullyStampedFeed, SharedRead, Topic, WatchedFeed
 
 # Shorter than the idle timeouts of common proxies.
 HEARTBEAT_S: Final = 15.0
+# Heartbeats are due at multiples of this, so that many share one wake-up and one packet to the store.
+_BEAT_STEP_S: Final = 0.25
 # Browsers open at most 6 connections to a host.
 MAX_PER_SESSION: Final = 6
 # Ten devices. Otherwise one account could use all streams.
@@ -54,13 +58,13 @@ _CURSOR: Final = re.compile(r"[A-Za-z0-9/._-]{0,200}")
 
 @define
 class _Listener:
-    """A topic of a stream. `feed` is None until access is checked, and `stamp` is that of the last check."""
+    """A topic of a stream. `watched` is None until access is checked. `stamp` is that of the last check."""
 
     topic: Topic
     parameter: str
     cursor: str
     changed: Callable[[], None]
-    feed: Feed | None = None
+    watched: WatchedFeed | None = None
     stamp: str = ""
 
 
@@ -80,6 +84,7 @@ class Events:
         self._sessions = sessions
         self._topics: dict[str, Topic] = {}
         self._streams: set[_Stream] = set()
+        self._session_ids: dict[str, list[str]] = {}  # of the streams, by user
         Gauge(
             "penncloud_http_event_streams", "Open streams of events.", registry=registry
         ).set_function(lambda: len(self._streams))
@@ -97,10 +102,9 @@ class Events:
         """Route `/events`."""
         session = request.login
         topics = self._parse_topics(request.query.text("topics", ""))
-        own = [each.session for each in self._streams if each.session.name == session.name]
-        of_session = sum(each.id == session.id for each in own)
+        own = self._session_ids.get(session.name, [])
         if (
-            of_session >= MAX_PER_SESSION
+            own.count(session.id) >= MAX_PER_SESSION
             or len(own) >= MAX_PER_ACCOUNT
             or len(self._streams) >= MAX_STREAMS
         ):
@@ -116,12 +120,16 @@ class Events:
             feeds=self._feeds,
         )
         self._streams.add(stream)
+        self._session_ids.setdefault(session.name, own).append(session.id)
         self._logins.add(stream.login)
         try:
             await stream.run()
         finally:
             self._logins.remove(stream.login)
             self._streams.discard(stream)
+            own.remove(session.id)
+            if not own:
+                del self._session_ids[session.name]
 
     def _parse_topics(self, text: str) -> dict[str, tuple[Topic, str]]:
         """Return the topics with their parameters, by their names in the request."""
@@ -150,7 +158,11 @@ def parse_id(text: str) -> dict[str, str]:
 
 
 class _Stream:
-    """Stream of one client."""
+    """Stream of one client.
+
+    An idle stream has no coroutine to wake, which would take more time than sending an event. After a
+    change, `_work` begins when the events have been read, and usually ends without waiting.
+    """
 
     log = Logger()
 
@@ -177,32 +189,32 @@ class _Stream:
         self._feeds = feeds
         # The topics that may have new events, in the order of their changes.
         self._changed = dict.fromkeys(topics)
-        self._ended = False
+        # The parts of the next event's id, by topic.
+        self._id = {name: f"{name}={each.cursor}" for name, each in self._listeners.items()}
+        self._context = copy_context()
+        self._is_busy = True  # `_work` runs, or is about to
+        self._is_beat_due = False
+        self._is_ending = False
         self._is_logged_out = False
-        self._beat_due_s = reactor.seconds() + HEARTBEAT_S
         self._beat_timer: Any = None
-        self._wakeup: Deferred[None] | None = None
+        self._ended: Deferred[None] = Deferred()
 
     async def run(self) -> None:
         """Send events until the client disconnects, the session ends or `end` is called."""
         self._request.setHeader(b"content-type", b"text/event-stream; charset=utf-8")
         self._request.notifyFinish().addErrback(lambda _: self.end())
+        self._plan_beat()
         try:
             # Time in milliseconds before the browser reconnects.
             await self._request.send(b"retry: 1000\n\n")
-            while self._listeners and not self._ended:
-                if self._reactor.seconds() >= self._beat_due_s:
-                    await self._beat()
-                elif self._changed:
-                    await self._send_change()
-                else:
-                    await self._sleep()
+            await self._work()
+            await self._ended
             if self._is_logged_out:
                 await self._send("logout")
         except ClientGone:
             return
         finally:
-            if self._beat_timer is not None and self._beat_timer.active():
+            if self._beat_timer.active():
                 self._beat_timer.cancel()
             for listener in self._listeners.values():
                 self._set_feed(listener, None)
@@ -210,30 +222,65 @@ class _Stream:
             self._request.finish()
 
     def end(self) -> None:
-        self._ended = True
+        self._is_ending = True
         self._wake()
 
     def _log_out(self) -> None:
         self._is_logged_out = True
         self.end()
 
-    async def _send_change(self) -> None:
-        """Send new events of the topic that has waited longest."""
-        name = next(iter(self._changed))
-        del self._changed[name]
+    def _notice(self, name: str) -> None:
+        """Send the new events of a topic soon."""
+        listener = self._listeners.get(name)
+        if listener is None:
+            return
+        if self._is_busy or listener.watched is None:
+            self._changed[name] = None
+            self._wake()
+        else:
+            self._is_busy = True
+            listener.watched.read(listener.cursor).when_done(partial(self._begin_work, name))
+
+    def _wake(self) -> None:
+        if not self._is_busy:
+            self._is_busy = True
+            self._begin_work()
+
+    def _begin_work(self, name: str = "", read: SharedRead | None = None) -> None:
+        self._context.copy().run(begin, self._work(name, read))
+
+    async def _work(self, name: str = "", read: SharedRead | None = None) -> None:
+        """Send what has been read of a topic, if any, and then all else that is due."""
         try:
-            await self._send_events(name)
+            if read is not None:
+                await self._send_events(name, read)
+            while self._listeners and not self._is_ending:
+                if self._is_beat_due:
+                    await self._beat()
+                elif self._changed:
+                    name = next(iter(self._changed))
+                    del self._changed[name]
+                    await self._send_events(name)
+                else:
+                    self._is_busy = False
+                    return
+        except Exception:  # noqa: BLE001 - `run` raises it
+            self._ended.errback()
+        else:
+            self._ended.callback(None)
+
+    async def _send_events(self, name: str, read: SharedRead | None = None) -> None:
+        listener = self._listeners[name]
+        try:
+            if listener.watched is None:
+                await self._check_access(name)
+                return
+            batch = await (read or listener.watched.read(listener.cursor)).batch()
+            if batch.stamp != listener.stamp and not await self._check_access(name):
+                return
         except Unavailable as error:
             self.log.warn("cannot read events of {name}: {error}", name=name, error=str(error))
             self._reactor.callLater(_RETRY_S, self._notice, name)
-
-    async def _send_events(self, name: str) -> None:
-        listener = self._listeners[name]
-        if listener.feed is None:
-            await self._check_access(name)
-            return
-        batch = await self._feeds.read(listener.feed, listener.cursor)
-        if batch.stamp != listener.stamp and not await self._check_access(name):
             return
         listener.stamp = batch.stamp
         if batch.more:
@@ -241,67 +288,56 @@ class _Stream:
         for event in batch.events:
             if not await self.login.is_valid():
                 return
-            listener.cursor = event.cursor
+            listener.cursor, self._id[name] = event.cursor, f"{name}={event.cursor}"
             await self._send(name, event.json)
 
     async def _check_access(self, name: str) -> bool:
         """Listen to the feed that the topic has for the user now. Return whether it is the same as before."""
         listener = self._listeners[name]
         feed = await listener.topic.feed(self.session, listener.parameter)
-        if feed is not None and feed == listener.feed:
+        if listener.watched is not None and feed == listener.watched.feed:
             return True
         self._set_feed(listener, feed)
         if feed is None:
-            del self._listeners[name]
+            del self._listeners[name], self._id[name]
             self._changed.pop(name, None)
             await self._send("denied", msgspec.json.encode({"topic": name}))
         return False
 
     def _set_feed(self, listener: _Listener, feed: Feed | None) -> None:
-        if listener.feed is not None:
-            self._feeds.leave(listener.feed, listener.changed)
-        listener.feed, listener.stamp = feed, ""
+        if listener.watched is not None:
+            self._feeds.leave(listener.watched.feed, listener.changed)
+        listener.watched, listener.stamp = None, ""
         if feed is not None:
-            self._feeds.listen(feed, listener.changed)
+            listener.watched = self._feeds.listen(feed, listener.changed)
 
-    async def _sleep(self) -> None:
-        """Wait for a change, for the end of the stream or for the next heartbeat."""
-        self._wakeup = Deferred()
-        if self._beat_timer is None or not self._beat_timer.active():
-            wait_s = max(0.0, self._beat_due_s - self._reactor.seconds())
-            self._beat_timer = self._reactor.callLater(wait_s, self._wake)
-        await self._wakeup
+    def _plan_beat(self) -> None:
+        self._is_beat_due = False
+        wait_s = HEARTBEAT_S - self._reactor.seconds() % _BEAT_STEP_S
+        self._beat_timer = self._reactor.callLater(wait_s, self._request_beat)
+
+    def _request_beat(self) -> None:
+        self._is_beat_due = True
+        self._wake()
 
     async def _beat(self) -> None:
         """Send a heartbeat, or end the stream if the session has ended. Busy streams need this check, too."""
-        self._beat_due_s = self._reactor.seconds() + HEARTBEAT_S
+        self._plan_beat()
         try:
             alive = await self._sessions.find(self.session.cookie)
         except Unavailable:
             alive = self.session
         if alive is None:
             self._log_out()
-        elif not self._ended:
+        elif not self._is_ending:
             # Not a comment, because scripts cannot see comments.
             await self._send("beat")
             # A notification can be late, as when the store does not accept a watch.
             with suppress(Unavailable):
-                for name, listener in list(self._listeners.items()):
-                    if not isinstance(listener.feed, FullyStampedFeed):
+                for name, each in list(self._listeners.items()):
+                    if not (each.watched and isinstance(each.watched.feed, FullyStampedFeed)):
                         await self._check_access(name)
 
-    async def _send(self, name: str, json: bytes = b"{}") -> None:
-        cursors = ",".join(f"{topic}={each.cursor}" for topic, each in self._listeners.items())
-        await self._request.send(
-            b"id: %s\nevent: %s\ndata: %s\n\n" % (cursors.encode(), name.encode(), json)
-        )
-
-    def _notice(self, name: str) -> None:
-        if name in self._listeners:
-            self._changed[name] = None
-            self._wake()
-
-    def _wake(self) -> None:
-        wakeup, self._wakeup = self._wakeup, None
-        if wakeup is not None:
-            wakeup.callback(None)
+    def _send(self, name: str, json: bytes = b"{}") -> Awaitable[None]:
+        head = f"id: {','.join(self._id.values())}\nevent: {name}\ndata: "
+        return self._request.send(b"%b%b\n\n" % (head.encode(), json))

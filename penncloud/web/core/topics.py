@@ -11,14 +11,16 @@ are sent. So nobody gets an event that happened after their access ended.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
-from functools import cached_property, partial
+from contextvars import Context
+from functools import partial
 from typing import Any, Final, Protocol
 
 import msgspec
-from attrs import define, field, frozen
+from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 
+from penncloud.services.base.concurrency import _begin as begin
 from penncloud.services.base.records import Row
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.store.table import Table
@@ -27,7 +29,6 @@ from penncloud.store.table import Table
 MAX_KEPT_READS: Final = 4
 
 
-@frozen
 class Event:
     """An event of a feed.
 
@@ -35,16 +36,13 @@ class Event:
     `/._-`.
     """
 
-    cursor: str
-    data: Any
-
-    @cached_property
-    def json(self) -> bytes:
-        return msgspec.json.encode(self.data)
+    def __init__(self, cursor: str, data: Any) -> None:
+        self.cursor = cursor
+        self.data = data
+        self.json = msgspec.json.encode(data)
 
 
-@frozen
-class Batch:
+class Batch(msgspec.Struct, frozen=True):
     """Events in order. `more` tells whether the store has further ones. For `stamp`, see `Grants.stamp`."""
 
     events: Sequence[Event]
@@ -69,9 +67,11 @@ class Feed(Hashable, Protocol):
 
 
 class SelfWatchingFeed:
-    """Base class of feeds that notice their changes themselves, and name no rows."""
+    """Base class of feeds that notice their changes themselves."""
 
-    rows: Sequence[bytes] = ()
+    @property
+    def rows(self) -> Sequence[bytes]:
+        return ()
 
     def start(self, changed: Callable[[], None]) -> Callable[[], None]:
         """Begin to call `changed`, for the first listener. Return a function that ends this."""
@@ -101,11 +101,87 @@ class RowHint:
 
 
 @frozen
-class _Hints:
+class _Hints(FullyStampedFeed):
     rows: tuple[bytes]
 
     async def read(self, cursor: str, version: int) -> Batch:
         return Batch([Event(str(version), {"version": version})])
+
+
+class SharedRead:
+    """A read of a feed, which any number of listeners can wait for. `result` is None while it runs."""
+
+    def __init__(self) -> None:
+        self.result: Batch | Failure | None = None
+        self._callbacks: list[Callable[[SharedRead], None]] = []
+
+    def when_done(self, callback: Callable[[SharedRead], None]) -> None:
+        if self.result is None:
+            self._callbacks.append(callback)
+        else:
+            callback(self)
+
+    async def batch(self) -> Batch:
+        """Return the result. Raises Unavailable."""
+        while self.result is None:
+            done: Deferred[SharedRead] = Deferred()
+            self.when_done(done.callback)
+            await done
+        if isinstance(self.result, Failure):
+            self.result.raiseException()
+        return self.result
+
+    def finish(self, result: Batch | Failure) -> None:
+        self.result = result
+        callbacks, self._callbacks = self._callbacks, []
+        for callback in callbacks:
+            callback(self)
+
+
+class WatchedFeed:
+    """A feed that has listeners in this process."""
+
+    def __init__(self, table: Table, feed: Feed) -> None:
+        self.feed = feed
+        self.listeners: dict[Callable[[], None], None] = {}
+        self.version: int | None = None  # of the last commit; None until a watch is established
+        self._table = table
+        self._reads: dict[str, SharedRead] = {}  # begun since then, by cursor
+        self._stops = [Row(table, row).watch(self._notify).stop for row in feed.rows]
+        if isinstance(feed, SelfWatchingFeed):
+            self._stops.append(feed.start(partial(self._notify, 0)))
+
+    def stop(self) -> None:
+        for stop in self._stops:
+            stop()
+
+    def read(self, cursor: str) -> SharedRead:
+        """Return a read of the events after `cursor` that has begun since the last change."""
+        read = self._reads.get(cursor)
+        if read is None or isinstance(read.result, Failure):
+            read = self._reads[cursor] = SharedRead()
+            if len(self._reads) > MAX_KEPT_READS:
+                del self._reads[next(iter(self._reads))]
+            # It belongs to no request, also not to the one whose write has caused it.
+            outcome = Context().run(begin, self._read(cursor))
+            if isinstance(outcome, Deferred):
+                outcome.addBoth(read.finish)
+            else:
+                read.finish(outcome)
+        return read
+
+    async def _read(self, cursor: str) -> Batch:
+        batch = await self.feed.read(cursor, self.version or 0)
+        if batch.events and not isinstance(self.feed, _Hints):
+            # The events can be newer than the last poll, and so than a logout that nobody has noticed yet.
+            await self._table.poll_watches()
+        return batch
+
+    def _notify(self, version: int) -> None:
+        self.version = version
+        self._reads.clear()
+        for changed in list(self.listeners):
+            changed()
 
 
 class Feeds:
@@ -113,80 +189,20 @@ class Feeds:
 
     def __init__(self, table: Table) -> None:
         self._table = table
-        self._watched: dict[Feed, _WatchedFeed] = {}
+        self._watched: dict[Feed, WatchedFeed] = {}
 
-    def listen(self, feed: Feed, changed: Callable[[], None]) -> None:
+    def listen(self, feed: Feed, changed: Callable[[], None]) -> WatchedFeed:
         """Call `changed` whenever the feed may have new events, first as soon as it is watched."""
         watched = self._watched.get(feed)
         if watched is None:
-            watched = self._watched[feed] = _WatchedFeed()
-            watched.stops = [Row(self._table, row).watch(watched.notify).stop for row in feed.rows]
-            if isinstance(feed, SelfWatchingFeed):
-                watched.stops.append(feed.start(partial(watched.notify, 0)))
+            watched = self._watched[feed] = WatchedFeed(self._table, feed)
         watched.listeners[changed] = None
         if watched.version is not None:
             changed()
+        return watched
 
     def leave(self, feed: Feed, changed: Callable[[], None]) -> None:
         watched = self._watched[feed]
         del watched.listeners[changed]
         if not watched.listeners:
-            del self._watched[feed]
-            for stop in watched.stops:
-                stop()
-
-    async def read(self, feed: Feed, cursor: str) -> Batch:
-        """Return the events after `cursor` for a listener. Raises Unavailable."""
-        watched = self._watched[feed]
-        read = watched.reads.get(cursor)
-        if read is None or isinstance(read.result, Failure):
-            read = watched.reads[cursor] = _SharedRead()
-            if len(watched.reads) > MAX_KEPT_READS:
-                del watched.reads[next(iter(watched.reads))]
-            Deferred.fromCoroutine(self._read(feed, cursor, watched.version or 0)).addBoth(
-                read.finish
-            )
-        return await read.wait()
-
-    async def _read(self, feed: Feed, cursor: str, version: int) -> Batch:
-        batch = await feed.read(cursor, version)
-        if batch.events and not isinstance(feed, _Hints):
-            # The events can be newer than the last poll, and so than a logout that nobody has noticed yet.
-            await self._table.poll_watches()
-        return batch
-
-
-@define
-class _SharedRead:
-    result: Batch | Failure | None = None
-    _waiting: list[Deferred[Batch]] = field(factory=list)
-
-    def wait(self) -> Deferred[Batch]:
-        waiting: Deferred[Batch] = Deferred()
-        self._waiting.append(waiting)
-        if self.result is not None:
-            self.finish(self.result)
-        return waiting
-
-    def finish(self, result: Batch | Failure) -> None:
-        self.result = result
-        waiting, self._waiting = self._waiting, []
-        for each in waiting:
-            if isinstance(result, Failure):
-                each.errback(result)
-            else:
-                each.callback(result)
-
-
-@define
-class _WatchedFeed:
-    stops: list[Callable[[], None]] = field(factory=list)
-    listeners: dict[Callable[[], None], None] = field(factory=dict)
-    version: int | None = None  # of the last commit; None until a watch is established
-    reads: dict[str, _SharedRead] = field(factory=dict)  # begun since then, by cursor
-
-    def notify(self, version: int) -> None:
-        self.version = version
-        self.reads.clear()
-        for changed in list(self.listeners):
-            changed()
+            self._watched.pop(feed).stop()
