@@ -28,6 +28,8 @@ from penncloud.services.chat.model import (
     NoSuchChannel,
     channel_in,
     channel_row,
+    posted_id,
+    stamp_of,
 )
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
@@ -39,7 +41,8 @@ from penncloud.store.table import Table
 class Access(Generic[Checked]):
     """A user's right to a channel, as checked during this request.
 
-    `user` is "" for a command, which manages every channel. `count` is the channel's counter of messages.
+    `user` is "" for a command, which manages every channel. `count` is the channel's counter of messages,
+    and `last_post` the id of the message that it has counted last.
     `may_administer` is False if the request cannot use the rights of an administrator's account.
     """
 
@@ -50,6 +53,7 @@ class Access(Generic[Checked]):
     count: int = 0
     may_administer: bool = True
     _is_administering: bool = False
+    last_post: str = ""
 
     @property
     def row(self) -> ReadOnlyRow:
@@ -120,7 +124,9 @@ async def find_access(table: Table, user: str, channel_id: str) -> Access[Read] 
         is_member = bool(member)
     if channel.is_private and not is_member:
         return None
-    return Access(table, channel, user, is_member, count.value_or(0))
+    return Access(
+        table, channel, user, is_member, count.value_or(0), last_post=posted_id(count.version)
+    )
 
 
 async def open_channel(table: Table, user: str, channel_id: str) -> Access[Read]:
@@ -164,7 +170,6 @@ async def access_stamp(table: Table, channel_id: str, group: str) -> str:
     """Return a text that changes whenever somebody may have lost access to a channel."""
     reading = channel_row(table, channel_id).read_many((INFO, REMOVALS), max_value=0)
     if not group:
-        info, removals = await reading
-        return f"{info.version} {removals.version}"
-    (info, removals), version = await both(reading, group_version(table, group))
-    return f"{info.version} {removals.version} {version}"
+        return stamp_of(*await reading)
+    cells, version = await both(reading, group_version(table, group))
+    return f"{stamp_of(*cells)} {version}"

@@ -12,17 +12,20 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
 from attrs import frozen
+from msgspec import Struct
 
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.records import LogExpired, ReadOnlyRow
+from penncloud.services.base.records import ReadOnlyRow
 from penncloud.services.chat.model import (
     ANY_CHANGES,
-    CHANGE_LOG,
     CHANGES,
+    COUNT,
     FLOOR,
+    INFO,
     MESSAGES,
     NO_ID,
     PINS,
+    REMOVALS,
     REPLIES,
     Message,
     NoSuchMessage,
@@ -30,6 +33,7 @@ from penncloud.services.chat.model import (
     is_message_id,
     message_column,
     posted_id,
+    stamp_of,
     thread_columns,
 )
 
@@ -48,13 +52,13 @@ class MessagePage:
     more: bool
 
 
-@frozen
-class Changes:
+class Changes(Struct, frozen=True):
     """The changes of a channel between two cursors. All messages have their present state.
 
     new: messages in their order, and then replies in theirs.
     changed: other messages and replies. One that is not known yet will be among later `new` ones.
     is_reset: more has changed than this tells, so earlier messages have to be read again.
+    stamp: `stamp_of` the channel at a moment when all of this had happened, or "" if that is not known.
     """
 
     cursor: str
@@ -62,6 +66,7 @@ class Changes:
     changed: tuple[Message, ...] = ()
     more: bool = False
     is_reset: bool = False
+    stamp: str = ""
 
 
 class History:
@@ -133,14 +138,15 @@ class History:
         if match is None:
             return await self._reset()
         last_message, last_change = match[1], int(match[2], 16)
-        later = MESSAGES.after(last_message)
-        try:
-            log, loaded = await CHANGE_LOG.read_with(
-                self._row, last_change, _MAX_CHANGES, [later.first(_MAX_CHANGES)]
-            )
-        except LogExpired:
+        later, logged = MESSAGES.after(last_message), CHANGES.after(last_change)
+        loaded = await self._row.load(
+            (FLOOR, COUNT, INFO, REMOVALS), [later.first(_MAX_CHANGES), logged.first(_MAX_CHANGES)]
+        )
+        if loaded[FLOOR].value_or(0) > last_change:
             return await self._reset()
-        posts = loaded.page(later)
+        posts, log = loaded.page(later), loaded.page(logged)
+        # The pages can be newer than the single cells. A post changes the counter, so that tells.
+        is_stamped = not log and all(each.version <= loaded[COUNT].version for each in posts)
         new = {each.id: each for each in posts.values()}
         last_message = max(new, default=last_message)
         changed: dict[str, Message] = {}
@@ -161,6 +167,7 @@ class History:
             tuple(changed.get(each.id, each) for each in new.values()),
             tuple(each for each in changed.values() if each.id not in new),
             posts.more or log.more,
+            stamp=stamp_of(loaded[INFO], loaded[REMOVALS]) if is_stamped else "",
         )
 
     async def _reset(self) -> Changes:

@@ -236,6 +236,11 @@ def channel_in(info: Slot[Channel], channel_id: str) -> Channel | None:
     return info.value_or(GENERAL if channel_id == GENERAL_ID else None)
 
 
+def stamp_of(info: Slot[Channel], removals: Slot[int]) -> str:
+    """Return a text that differs after each change of a channel's row that can end somebody's access."""
+    return f"{info.version} {removals.version}"
+
+
 def by_people(people: tuple[str, ...]) -> Column[str]:
     """Return the column of a direct conversation in the directory."""
     return _BY_PEOPLE[" ".join(people)]

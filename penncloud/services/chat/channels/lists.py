@@ -204,10 +204,12 @@ class Lists:
         if "-" in up_to and is_message_id(up_to):
             await self._clear_notifications(access, up_to)
             return await self.get(access)
-        if up_to:
-            read_id, read_count = up_to, await self._count_after(access.channel, up_to)
-        else:
+        if not up_to:
             read_id, read_count = await self._end(access.channel)
+        elif up_to == access.last_post:
+            read_id, read_count = up_to, access.count
+        else:
+            read_id, read_count = up_to, await self._count_after(access.channel, up_to)
 
         def advance(entry: Entry) -> Entry:
             return replace(

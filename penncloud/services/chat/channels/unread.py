@@ -3,6 +3,9 @@
 A process watches each channel once, and reads its counter once after a change. A user's count is the
 difference to the user's position, so a message costs no read per member. Memberships are checked again only
 when the settings of a channel change, or somebody leaves it.
+
+New counts are told in *rounds*: the changed channels are read together, and then their followers count. The
+pause after a round grows with its followers, so the work has a bound however many messages are written.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ import hashlib
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-from attrs import frozen
+from msgspec import Struct
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
@@ -24,18 +27,20 @@ from penncloud.services.chat.model import COUNT, GENERAL_ID, INFO, REMOVALS, cha
 from penncloud.services.identity.rows import group_version
 from penncloud.store.table import StorageFailed, Table, Unavailable
 
-# A user gets new counts at most so often.
+# The least time between two rounds, and between two reads of a user's list.
 INTERVAL_S: Final = 1.0
-# With more followers in a process, the interval for new messages is longer.
+# After a round with more followers, the pause is longer.
 _UPDATES_PER_SECOND: Final = 200
-# Updates for a large channel are spread over time, so that they do not delay messages.
-_USERS_PER_SECOND: Final = 2000
+# A round waits so long for the reads of further channels.
+_COLLECT_S: Final = 0.05
+# A round takes small steps, so that it does not delay messages.
+_STEP_FOLLOWERS: Final = 20
+_STEP_S: Final = 0.02
 _RETRY_S: Final = 1.0
 _log = Logger()
 
 
-@frozen
-class Counts:
+class Counts(Struct, frozen=True):
     """The unread messages by the id of a shown channel. `version` changes with anything else in the list."""
 
     unread: dict[str, int]
@@ -67,6 +72,10 @@ class _Refresher:
     def is_waiting(self) -> bool:
         return self._is_requested
 
+    @property
+    def is_idle(self) -> bool:
+        return not (self._is_requested or self._is_running or self._is_stopped)
+
     def _start(self) -> None:
         Deferred.fromCoroutine(self._run())
 
@@ -94,40 +103,82 @@ class _Head:
     def __init__(self, unread: UnreadCounts, environment: Environment, channel_id: str) -> None:
         self._unread = unread
         self._table = unread.table
-        self._clock = environment.reactor
-        self._random = environment.random
         self._id = channel_id
         self._row = channel_row(unread.table, channel_id)
-        self._count = 0
+        self.count = 0
         self.access: Access[Read] | None = None  # Each follower checks its own membership.
         self.stamp: tuple[int, ...] = ()
         self.followers: dict[Follower, None] = {}
-        self._next_read_s = 0.0
-        self._refresher = _Refresher(self._clock, self._read)
+        self._refresher = _Refresher(environment.reactor, self._read)
         self._watch = self._row.watch(self._notice)
 
     def _notice(self, version: int) -> None:
-        self._refresher.request(max(0.0, self._next_read_s - self._clock.seconds()))
+        if not self._refresher.is_waiting:
+            self._refresher.request(self._unread.rounds.wait_s if self.stamp else 0.0)
 
     def stop(self) -> None:
         self._watch.stop()
         self._refresher.stop()
 
     async def _read(self) -> None:
-        # The followers would not be told sooner.
-        self._next_read_s = self._clock.seconds() + self._unread.interval_s - INTERVAL_S
         info, removals, counter = await self._row.read_many((INFO, REMOVALS, COUNT))
         channel, count = channel_in(info, self._id), counter.value_or(0)
         group = await group_version(self._table, channel.group) if channel and channel.group else 0
         stamp = info.version, removals.version, group
-        has_changed = (stamp, count) != (self.stamp, self._count)
-        self.stamp, self._count = stamp, count
+        is_first, has_changed = not self.stamp, (stamp, count) != (self.stamp, self.count)
+        self.stamp, self.count = stamp, count
         self.access = unchecked_access(self._table, channel, count=count) if channel else None
-        spread_s = len(self.followers) / _USERS_PER_SECOND
-        for follower in self.followers:
+        if is_first:
+            for follower in list(self.followers):
+                follower.update()
+        elif has_changed:
+            self._unread.rounds.add(self.followers)
+        else:
             # An entry in a list is written before the membership, which changes no stamp.
-            if has_changed or not follower.is_member(self._id):
-                follower.update(self._random.random() * spread_s)
+            self._unread.rounds.add({x: None for x in self.followers if not x.is_member(self._id)})
+
+
+class _Rounds:
+    """Updates the followers whose channels have changed."""
+
+    def __init__(self, reactor: Any) -> None:
+        self._reactor = reactor
+        self._present: dict[Follower, None] = {}
+        self._next: dict[Follower, None] = {}
+        self._next_at_s = 0.0
+        self._timer: Any = None
+
+    @property
+    def wait_s(self) -> float:
+        """The time until channels are read for the next round."""
+        return max(0.0, self._next_at_s - float(self._reactor.seconds()))
+
+    def add(self, followers: dict[Follower, None]) -> None:
+        self._next |= followers
+        self._plan()
+
+    def remove(self, follower: Follower) -> None:
+        self._present.pop(follower, None)
+        self._next.pop(follower, None)
+        if self._timer is not None and not (self._present or self._next):
+            self._timer.cancel()
+            self._timer = None
+
+    def _plan(self) -> None:
+        if self._timer is None and (self._present or self._next):
+            wait_s = _STEP_S if self._present else self.wait_s + _COLLECT_S
+            self._timer = self._reactor.callLater(wait_s, self._step)
+
+    def _step(self) -> None:
+        self._timer = None
+        if not self._present:
+            self._present, self._next = self._next, {}
+            pause_s = max(INTERVAL_S, len(self._present) / _UPDATES_PER_SECOND)
+            self._next_at_s = self._reactor.seconds() + pause_s - _COLLECT_S
+        count = min(_STEP_FOLLOWERS, len(self._present))
+        for follower in [self._present.popitem()[0] for _ in range(count)]:
+            follower.update()
+        self._plan()
 
 
 class Follower:
@@ -146,31 +197,50 @@ class Follower:
         # The stamp of each channel at which the user was found to be a member.
         self._checked: dict[str, tuple[int, ...]] = {}
         self._is_list_current = self._is_stopped = False
-        self._told_at_s = -INTERVAL_S
+        self._listed_at_s = -INTERVAL_S
         self._refresher = _Refresher(self._clock, self._refresh)
         self._watch = LIST_ROWS.open(unread.table, user).watch(self._list_changed)
 
     def is_member(self, channel_id: str) -> bool:
         return channel_id in self._checked
 
-    def update(self, delay_s: float) -> None:
+    def update(self) -> None:
         """Count again because of a change in a channel."""
-        if not self._refresher.is_waiting:
-            self._request(delay_s, self._unread.interval_s)
+        if self._refresher.is_idle and (counts := self._grown()) is not None:
+            self._tell(counts)
+        else:
+            self._refresher.request()
 
-    def _request(self, delay_s: float, interval_s: float) -> None:
-        self._refresher.request(max(delay_s, self._told_at_s + interval_s - self._clock.seconds()))
+    def _grown(self) -> Counts | None:
+        """Return the present counts, or None if more than their numbers may have changed."""
+        if self.counts is None:
+            return None
+        unread = self.counts.unread.copy()
+        for channel_id, head in self._heads.items():
+            if self._checked.get(channel_id) != head.stamp:
+                return None
+            entry = self._entries[channel_id]
+            if channel_id in unread:
+                unread[channel_id] = entry.unread(head.count)
+            elif entry.is_closed and entry.unread(head.count):
+                return None
+        return Counts(unread, self.counts.version)
+
+    def _tell(self, counts: Counts) -> None:
+        if counts != self.counts:
+            self.counts = counts
+            self._changed()
 
     def stop(self) -> None:
         self._is_stopped = True
-        self._unread.note_stopped()
+        self._unread.rounds.remove(self)
         self._watch.stop()
         self._refresher.stop()
         self._follow({})
 
     def _list_changed(self, version: int) -> None:
         self._is_list_current = False
-        self._request(0.0, INTERVAL_S)
+        self._refresher.request(max(0.0, self._listed_at_s + INTERVAL_S - self._clock.seconds()))
 
     def _follow(self, entries: dict[str, Entry]) -> None:
         for channel_id in self._heads.keys() - entries.keys():
@@ -184,7 +254,7 @@ class Follower:
 
     async def _refresh(self) -> None:
         if not self._is_list_current:
-            self._is_list_current = True
+            self._is_list_current, self._listed_at_s = True, self._clock.seconds()
             try:
                 entries = await self._unread.lists.entries(self._user)
             except BaseException:
@@ -203,9 +273,8 @@ class Follower:
         is_checked = all(
             self._heads[x].stamp == stamp for x, stamp in self._checked.items() if x in self._heads
         )
-        if is_checked and not self._is_stopped and (counts := self._count()) != self.counts:
-            self.counts, self._told_at_s = counts, self._clock.seconds()
-            self._changed()
+        if is_checked and not self._is_stopped:
+            self._tell(self._count())
 
     async def _check(self, channel_id: str, stamp: tuple[int, ...]) -> None:
         if channel_id != GENERAL_ID:
@@ -232,22 +301,13 @@ class UnreadCounts:
     def __init__(self, table: Table, environment: Environment, lists: Lists) -> None:
         self.table = table
         self.lists = lists
-        self._followers = 0
+        self.rounds = _Rounds(environment.reactor)
         self._environment = environment
         self._heads: dict[str, _Head] = {}
 
-    @property
-    def interval_s(self) -> float:
-        """The least time between two counts that new messages cause."""
-        return max(INTERVAL_S, self._followers / _UPDATES_PER_SECOND)
-
     def follow(self, user: str, changed: Callable[[], None]) -> Follower:
         """Call `changed` whenever the counts of a user are new, until the follower is stopped."""
-        self._followers += 1
         return Follower(self, user, changed, self._environment)
-
-    def note_stopped(self) -> None:
-        self._followers -= 1
 
     def attach(self, channel_id: str, follower: Follower) -> _Head:
         if channel_id not in self._heads:
