@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from functools import partial
 from typing import Any, Final, cast, get_args
 from urllib.parse import urlencode
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import (
@@ -19,7 +21,13 @@ from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
-from penncloud.web.chat._frame import Title, channel_page, frame_values
+from penncloud.web.chat._frame import (
+    Title,
+    channel_page,
+    channel_values,
+    frame_values,
+    size_of_values,
+)
 from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
@@ -27,10 +35,12 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, PER_PAGE
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import reader_zone
 
 _DONE: Final = {**DONE, "settings": "Settings saved."}
 _REFUSALS: Final = (AmbiguousNames, BadChannel, NoSuchAccount)
 _SWITCHER_CHANNELS: Final = 6
+_CACHED_BYTES: Final = 16 * 1024 * 1024
 
 
 def mount(app: Application, context: WebContext) -> None:
@@ -56,12 +66,23 @@ def mount(app: Application, context: WebContext) -> None:
 
 
 class _ChannelPages(ChatPages):
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._shown: RowCache[Hashable, dict[str, Any]] = RowCache(
+            context.table, _CACHED_BYTES, context.environment.now, size_of_values
+        )
+
     async def show(self, request: WebRequest, name: str = GENERAL_ID) -> bytes:
+        async def read() -> dict[str, Any]:
+            # If this moves the read position, it changes a row that it has read, and is not reused.
+            return await channel_values(self._context, request, await self._open(request, name))
+
+        key = request.login.name, request.uri, request.data, reader_zone.get()
         try:
-            access = await self._open(request, name)
+            values = await self._shown.get(key, read)
         except NoSuchChannel as error:
             return await self._page(request, "missing", problem=str(error), problem_status=404)
-        return await channel_page(self._context, request, access)
+        return channel_page(self._context, request, values)
 
     async def frame(self, request: WebRequest) -> bytes:
         """Return the parts of the frame that scripts keep up to date."""

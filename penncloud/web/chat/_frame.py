@@ -2,33 +2,33 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
-from attrs import frozen
+import msgspec
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
-from penncloud.services.chat.channels.lists import Listed
+from penncloud.services.chat.channels.lists import Level, Listed
 from penncloud.services.chat.model import Channel
 from penncloud.services.identity.profiles import Person, Persons
-from penncloud.web.chat._timeline import timeline_values
+from penncloud.web.chat._timeline import form_values, timeline_values
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
 
-@frozen
-class Title:
+class Title(msgspec.Struct, frozen=True):
     """What a user calls a channel. A direct conversation has the names of the `others`."""
 
     channel: Channel
-    others: list[Person]
+    others: tuple[Person, ...]
     is_own: bool  # the user's conversation without anybody else
 
     @classmethod
     def of(cls, channel: Channel, user: str, people: Persons) -> Title:
         names = [name for name in channel.people if name != user] or channel.people
-        return cls(channel, [people[name] for name in names], channel.people == (user,))
+        return cls(channel, tuple(people[name] for name in names), channel.people == (user,))
 
     @property
     def text(self) -> str:
@@ -36,12 +36,12 @@ class Title:
         return f"{names} (you)" if self.is_own else names or self.channel.name
 
 
-@frozen
-class Header:
+class Header(msgspec.Struct, frozen=True):
     """The open channel. `member_count` is None for `general`."""
 
     title: Title
-    listed: Listed
+    is_member: bool
+    level: Level
     member_count: int | None
     may_unarchive: bool
 
@@ -63,19 +63,52 @@ async def frame_values(
         own = next((each for each in shown if each.channel.id == current), None)
         header = Header(
             Title.of(access.channel, user, people),
-            own or await chat.lists.get(access),
+            access.is_member,
+            (own or await chat.lists.get(access)).level,
             await chat.overview.member_count(access.channel),
             access.channel.is_archived and await access.may_manage(),
         )
-    return {"sidebar": sidebar, "header": header, "current_id": current}
+    return {
+        "sidebar": _sidebar_html(context, sidebar, current),
+        "header": header,
+        "current_id": current,
+    }
 
 
-async def channel_page(
-    context: WebContext, request: WebRequest, access: Access[Read], **values: Any
-) -> bytes:
-    """Render the page of a channel. `values` replace those of the timeline."""
+def _sidebar_html(context: WebContext, sidebar: list[tuple[Title, Listed]], current: str) -> str:
+    parts: Any = context.templates.get_template("chat/channel_parts.html").module
+    cached: Any = context.templates.globals["cached"]
+    channel_links: list[str] = []
+    direct_links: list[str] = []
+    for title, each in sidebar:
+        link = cached(
+            parts.channel_link, title, each.unread, each.level, each.channel.id == current
+        )
+        (direct_links if title.others else channel_links).append(link)
+    html: str = parts.channel_list(channel_links, direct_links)
+    return html
+
+
+async def channel_values(
+    context: WebContext, request: WebRequest, access: Access[Read]
+) -> dict[str, Any]:
+    """Return the values for `channel_page`."""
     frame, timeline = await both(
         frame_values(context, request, access), timeline_values(context, request, access)
     )
-    values = {"channel": access.channel, **frame, **timeline, **values}
+    return {"access": access, "channel": access.channel, **frame, **timeline}
+
+
+def size_of_values(values: dict[str, Any]) -> int:
+    """Return about how many bytes `channel_values` take."""
+    windows = filter(None, (values["window"], values["panel"]))
+    parts = [values["sidebar"]]
+    for each in windows:
+        parts += [each.html, msgspec.json.encode(each.messages)]
+    return 2 * sum(map(sys.getsizeof, parts))
+
+
+def channel_page(context: WebContext, request: WebRequest, values: dict[str, Any]) -> bytes:
+    """Render the page of a channel. Further `values` replace the `form_values`."""
+    values = form_values(context, values["access"]) | values
     return context.page(request, "chat/channel.html", **values)

@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 from attrs import field, frozen
 
-from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
 from penncloud.services.chat.channels.unread import Follower, UnreadCounts
@@ -17,8 +16,9 @@ from penncloud.services.chat.history import Changes, History
 from penncloud.services.chat.model import Channel, NoSuchChannel, is_channel_id
 from penncloud.services.chat.posting.typists import TYPING_ROWS
 from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.rows import GROUP_ROW
-from penncloud.web.chat._rendering import rendered
+from penncloud.web.chat._rendering import WatchedPeople, rendered
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.request import WebRequest
@@ -26,12 +26,14 @@ from penncloud.web.core.topics import Batch, Event, Feed, FullyStampedFeed, Self
 
 
 async def _event_data(
-    context: WebContext, channel: Channel, after: str, changes: Changes
+    context: WebContext,
+    channel: Channel,
+    after: str,
+    changes: Changes,
+    people: Persons | None = None,
 ) -> dict[str, Any]:
     messages = [*changes.new, *changes.changed]
-    shown = [each for each in messages if not each.is_gone]
-    pieces = await rendered(context, channel, shown) if shown else []
-    html = {each.id: piece for each, piece in zip(shown, pieces, strict=True)}
+    pieces = await rendered(context, channel, messages, people)
     items = [
         {
             "id": each.id,
@@ -39,7 +41,7 @@ async def _event_data(
             "author": each.author,
             "client_id": each.client_id,
             "is_new": number < len(changes.new),
-            "html": html.get(each.id, ""),
+            "html": pieces[number],
         }
         for number, each in enumerate(messages)
     ]
@@ -47,16 +49,21 @@ async def _event_data(
 
 
 @frozen
-class _ChannelFeed(FullyStampedFeed):
+class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed):
     """The changes of a channel, rendered once for all listeners. A new stamp checks each of them again."""
 
     context: WebContext = field(eq=False)
     channel: Channel
     history: History = field(eq=False)
+    people: WatchedPeople = field(eq=False)
 
     @property
     def rows(self) -> tuple[bytes, ...]:
         return (self.channel.row, GROUP_ROW.row()) if self.channel.group else (self.channel.row,)
+
+    def start(self, changed: Callable[[], None]) -> Callable[[], None]:
+        self.people.acquire()
+        return self.people.release
 
     async def read(self, cursor: str, version: int) -> Batch:
         history, channel = self.history, self.channel
@@ -64,10 +71,11 @@ class _ChannelFeed(FullyStampedFeed):
             changes = await history.changes(cursor)
         else:
             changes = Changes(await history.position())
-        stamp, data = await both(
-            access_stamp(self.context.table, channel.id, channel.group),
-            _event_data(self.context, channel, cursor, changes),
-        )
+        stamp = changes.stamp
+        if channel.group or not stamp:
+            stamp = await access_stamp(self.context.table, channel.id, channel.group)
+        people = await self.people.of([*changes.new, *changes.changed])
+        data = await _event_data(self.context, channel, cursor, changes, people)
         events = [] if changes.cursor == cursor else [Event(changes.cursor, data)]
         return Batch(events, changes.more, stamp)
 
@@ -108,7 +116,7 @@ class _ChannelTopic:
 
 
 @frozen
-class _ListFeed(SelfWatchingFeed):
+class _ListFeed(SelfWatchingFeed, FullyStampedFeed):
     """The data is {"channels": {ID: {"unread": N}}, "version": TEXT}."""
 
     unread: UnreadCounts
@@ -158,8 +166,10 @@ def _digest(value: object) -> str:
 
 
 def mount(app: Application, context: WebContext) -> None:
+    people = WatchedPeople(context)
     context.events.add(
-        "channel", _ChannelTopic(context, lambda x: _ChannelFeed(context, x.channel, x.history))
+        "channel",
+        _ChannelTopic(context, lambda x: _ChannelFeed(context, x.channel, x.history, people)),
     )
     context.events.add("typing", _ChannelTopic(context, lambda x: _TypingFeed(context, x.channel)))
     context.events.add("channels", _ListTopic(context.cloud.chat.unread))

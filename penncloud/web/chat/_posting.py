@@ -8,9 +8,9 @@ from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
 from penncloud.services.chat.posting.flood import TooManyMessages
-from penncloud.web.chat._frame import channel_page
+from penncloud.web.chat._frame import channel_page, channel_values
 from penncloud.web.chat._pages import ERRORS, ChatPages
-from penncloud.web.chat._rendering import rendered
+from penncloud.web.chat._rendering import rendered_for_author
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
@@ -50,9 +50,8 @@ async def post_form(context: WebContext, request: WebRequest, access: Access[Rea
         await chat.lists.mark_read(access, message.id)
         place = f"?thread={message.thread}" if message.thread else "#end"
         return see_other(request, access.channel.url() + place)
-    return await channel_page(
-        context, request, access, refused=new, problem=problem, problem_status=status
-    )
+    refusal = {"refused": new, "problem": problem, "problem_status": status}
+    return channel_page(context, request, await channel_values(context, request, access) | refusal)
 
 
 class _Posting(ChatPages):
@@ -64,7 +63,8 @@ class _Posting(ChatPages):
         message = await self._cloud.chat.messages.post(
             access, new.text, new.id, thread=new.thread, attachments=new.attachments
         )
-        (html,) = await rendered(self._context, access.channel, [message])
+        author = request.login.person
+        html = await rendered_for_author(self._context, access.channel, message, author)
         return json_response(request, {"id": message.id, "thread": message.thread, "html": html})
 
     async def source(self, request: WebRequest, name: str, message_id: str) -> bytes:

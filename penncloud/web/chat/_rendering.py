@@ -2,19 +2,69 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from datetime import UTC
+from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Any, Final
 
-from penncloud.platform.long_work import paced
+import msgspec
+from jinja2 import Environment as Templates
+from markupsafe import Markup
+
+from penncloud.platform.cache import Cache
+from penncloud.platform.long_work import Pace
 from penncloud.services.chat.model import Channel, Message
-from penncloud.services.identity.profiles import Persons
+from penncloud.services.identity.profiles import DIRECTORY_ROW, Person, Persons
+from penncloud.store.table import Subscription
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.time_zones import reader_zone
 
 # As in chat/message.html
 _NAMED_PER_REACTION: Final = 10
 _SHOWN_REPLIERS: Final = 3
+# A message continues the one before it if the same author writes it within this time.
+_CONTINUED_S: Final = 300
+_PEOPLE_BYTES: Final = 2 * 1024 * 1024
+_DECODER: Final = msgspec.json.Decoder(Message)
+
+
+class WatchedPeople:
+    """The people in live updates, which would otherwise read the directory for each message.
+
+    A new name is shown once the watch has told of it. No right depends on that.
+    """
+
+    def __init__(self, context: WebContext) -> None:
+        self._context = context
+        self._known: Cache[str, Person] = Cache(_PEOPLE_BYTES)
+        self._users = 0
+        self._watch: Subscription | None = None
+        self._version: object = None  # None while the directory is not watched
+
+    def acquire(self) -> None:
+        """Watch the directory until `release` is called as often."""
+        self._users += 1
+        if self._watch is None:
+            self._watch = DIRECTORY_ROW.open(self._context.table).watch(self._changed)
+
+    def release(self) -> None:
+        self._users -= 1
+        if self._watch is not None and not self._users:
+            self._watch.stop()
+            self._watch = self._version = None
+
+    def _changed(self, version: int) -> None:
+        self._version = object()
+
+    async def of(self, messages: Sequence[Message]) -> Persons:
+        """Like `people_of`."""
+        version, names = self._version, [name for each in messages for name in _names(each)]
+        people = Persons({x: person for x in names if (person := self._known.get(x, version))})
+        if missing := [name for name in names if name not in people]:
+            for name, person in (await self._context.cloud.people.get_many(missing)).items():
+                people[name] = person
+                if version is not None:
+                    self._known.put(name, person, version)
+        return people
 
 
 async def people_of(context: WebContext, messages: Sequence[Message]) -> Persons:
@@ -22,24 +72,97 @@ async def people_of(context: WebContext, messages: Sequence[Message]) -> Persons
     return await context.cloud.people.get_many(name for each in messages for name in _names(each))
 
 
-async def rendered(context: WebContext, channel: Channel, messages: Sequence[Message]) -> list[str]:
-    """Return the HTML of each message. It is "" for one that is gone."""
-    people = await people_of(context, messages)
-    macros: Any = context.templates.get_template("chat/message.html").module
+async def rendered_for_author(
+    context: WebContext, channel: Channel, message: Message, author: Person
+) -> str:
+    """Like `rendered`. It reads nothing if the message shows nobody else."""
+    people = Persons({author.name: author}) if _names(message) == [author.name] else None
+    return (await rendered(context, channel, [message], people))[0]
 
-    def render(message: Message) -> str:
+
+async def rendered(
+    context: WebContext,
+    channel: Channel,
+    messages: Sequence[Message],
+    people: Persons | None = None,
+) -> list[str]:
+    """Return the HTML of each message. It is "" for one that is gone."""
+    if people is None:
+        people = await people_of(context, messages)
+    pieces: list[str] = []
+    pace = Pace(context.environment)
+    for message in messages:
+        if pieces:
+            await pace.step()
         # Scripts show the times in each reader's zone.
         token = reader_zone.set(UTC)
         try:
-            return "" if message.is_gone else str(macros.message(channel, message, people))
+            pieces.append("" if message.is_gone else _html(context, channel, message, people))
         finally:
             reader_zone.reset(token)
+    return pieces
 
-    return [render(each) async for each in paced(context.environment, messages)]
+
+def rendered_list(
+    context: WebContext,
+    channel: Channel,
+    messages: Sequence[Message],
+    people: Persons,
+    first_unread: str = "",
+) -> Markup:
+    """Return consecutive messages, with a line before each day and before the first unread one."""
+    lines: list[str] = []
+    before, last_day, zone = None, None, reader_zone.get()
+    for each in messages:
+        day = datetime.fromtimestamp(each.sent, zone).date()
+        if day != last_day:
+            lines.append(f'<h2 class="separator">{day}</h2>')
+            before = None
+        if each.id == first_unread:
+            lines.append('<p class="separator new-line">New</p>')
+            before = None
+        follows = before is not None and _continues(before, each)
+        lines.append(_html(context, channel, each, people, follows=follows))
+        before, last_day = each, day
+    return Markup("\n".join([*lines, ""]))
 
 
-def _names(message: Message) -> Iterator[str]:
-    yield from (message.author, message.pinned_by, *message.mentions)
-    yield from message.repliers[-_SHOWN_REPLIERS:]
+def _continues(before: Message, message: Message) -> bool:
+    return (
+        (before.author, before.shown_as) == (message.author, message.shown_as)
+        and message.sent - before.sent < _CONTINUED_S
+        and not (message.pinned_by or message.is_deleted)
+        and before.thread == message.thread
+    )
+
+
+def _html(
+    context: WebContext,
+    channel: Channel,
+    message: Message,
+    people: Persons,
+    *,
+    follows: bool = False,
+) -> str:
+    cached: Any = context.templates.globals["cached"]
+    # A message has dictionaries, so it cannot be a key itself.
+    encoded, shown = msgspec.json.encode(message), map(people.__getitem__, _names(message))
+    html: str = cached(_render, context.templates, channel.id, encoded, follows, *shown)
+    return html
+
+
+def _render(
+    templates: Templates, channel_id: str, encoded: bytes, follows: bool, *shown: Person
+) -> str:
+    macros: Any = templates.get_template("chat/message.html").module
+    message, people = _DECODER.decode(encoded), Persons({each.name: each for each in shown})
+    return str(macros.message(Channel(channel_id), message, people, follows))
+
+
+def _names(message: Message) -> list[str]:
+    names = [message.author, *message.mentions, *message.repliers[-_SHOWN_REPLIERS:]]
+    if message.pinned_by:
+        names.append(message.pinned_by)
     for users in message.reactions.values():
-        yield from users[:_NAMED_PER_REACTION]
+        names += users[:_NAMED_PER_REACTION]
+    return names

@@ -12,10 +12,10 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.history import PAGE_SIZE, History
-from penncloud.services.chat.model import NO_ID, Message, NoSuchMessage, is_message_id
+from penncloud.services.chat.model import NO_ID, Channel, Message, NoSuchMessage, is_message_id
 from penncloud.services.identity.profiles import Persons
 from penncloud.web.chat._pages import ERRORS, ChatPages
-from penncloud.web.chat._rendering import people_of, rendered
+from penncloud.web.chat._rendering import people_of, rendered, rendered_list
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
@@ -42,6 +42,7 @@ class Window:
     older: str = ""
     newer: str = ""
     people: Persons = field(factory=Persons)
+    html: str = ""  # of the messages as a list
 
 
 class _Position(msgspec.Struct, forbid_unknown_fields=True):
@@ -52,7 +53,7 @@ class _Position(msgspec.Struct, forbid_unknown_fields=True):
 async def timeline_values(
     context: WebContext, request: WebRequest, access: Access[Read]
 ) -> dict[str, Any]:
-    """Return the values of `chat/timeline.html`.
+    """Return the values of `chat/timeline.html`, except for `form_values`.
 
     The query can have `m` (a message or reply to show), `thread`, `pins`, `before` and `after`.
     """
@@ -84,13 +85,17 @@ async def timeline_values(
     )
     if listed.unread and is_later:
         read_id = await history.skip_imported(read_id)
-    return _form_values(context, access) | {
-        "window": evolve(window, people=people),
-        "panel": panel and evolve(panel, people=people),
+    unread = listed.unread if access.is_member else 0
+    later = (each.id for each in window.messages if each.id > read_id)
+    first_unread = next(later, "") if unread and window.older <= read_id else ""
+    html = rendered_list(context, access.channel, window.messages, people, first_unread)
+    return {
+        "window": evolve(window, html=html),
+        "panel": panel and _shown_panel(context, access.channel, panel, people),
         "cursor": cursor,
         "linked": linked,
         "read_id": read_id,
-        "unread": listed.unread if access.is_member else 0,
+        "unread": unread,
         "is_member": access.is_member,
         "can_moderate": can_moderate,
     }
@@ -108,13 +113,19 @@ def _place(query: Form) -> Place:
     return Place(*(checked_id(query, name) for name in ("thread", "before", "after", "around")))
 
 
-def _form_values(context: WebContext, access: Access[Read]) -> dict[str, Any]:
+def form_values(context: WebContext, access: Access[Read]) -> dict[str, Any]:
     return {
         "can_post": access.is_member and not access.channel.is_archived,
         # A form that is sent twice creates one message.
         "client_id": context.environment.entropy(16).hex(),
         "refused": None,
     }
+
+
+def _shown_panel(context: WebContext, channel: Channel, panel: Window, people: Persons) -> Window:
+    if panel.thread:
+        return evolve(panel, html=rendered_list(context, channel, panel.messages, people))
+    return evolve(panel, people=people)
 
 
 async def _panel(history: History, place: Place, has_pins: bool) -> Window | None:
@@ -171,13 +182,14 @@ class _Timeline(ChatPages):
         panel = await _panel(history, _place(request.query), has_pins=True)
         if panel is None:
             raise NoSuchMessage
+        people = await people_of(self._context, panel.messages)
         html = self._context.page(
             request,
             "chat/side_panel.html",
             channel=channel,
             cursor=cursor,
-            panel=evolve(panel, people=await people_of(self._context, panel.messages)),
-            **_form_values(self._context, access),
+            panel=_shown_panel(self._context, channel, panel, people),
+            **form_values(self._context, access),
         )
         return json_response(request, {"html": html.decode()})
 
