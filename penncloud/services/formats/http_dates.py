@@ -1,17 +1,43 @@
-"""Dates in the headers of HTTP (RFC 9110, 5.6.7)."""
+"""Dates in the headers of HTTP (RFC 9110, 5.6.7) and in the properties of WebDAV.
+
+A listing has thousands of them, so they are put together from prepared parts.
+"""
 
 from __future__ import annotations
 
-from datetime import UTC
+import math
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
+from typing import Final
 
 from twisted.web.http import datetimeToString
+
+_DAY_S: Final = 86_400
+_SECONDS: Final = [f"{each:02}" for each in range(60)]
+_MINUTES: Final = [f"{hour}:{minute}:" for hour in _SECONDS[:24] for minute in _SECONDS]
 
 
 def http_date(unix_s: float) -> str:
     """Return a date for a header such as Last-Modified."""
-    date: bytes = datetimeToString(unix_s)
-    return date.decode("ascii")
+    day, second = divmod(math.floor(unix_s), _DAY_S)
+    return f"{_http_day(day)}{_MINUTES[second // 60]}{_SECONDS[second % 60]} GMT"
+
+
+def rfc_3339_date(unix_s: int) -> str:
+    day, second = divmod(unix_s, _DAY_S)
+    return f"{_iso_day(day)}T{_MINUTES[second // 60]}{_SECONDS[second % 60]}Z"
+
+
+@lru_cache(4096)
+def _http_day(day: int) -> str:
+    date: bytes = datetimeToString(day * _DAY_S)
+    return date.decode("ascii").removesuffix("00:00:00 GMT")
+
+
+@lru_cache(4096)
+def _iso_day(day: int) -> str:
+    return datetime.fromtimestamp(day * _DAY_S, UTC).date().isoformat()
 
 
 def parse_http_date(text: str) -> float | None:

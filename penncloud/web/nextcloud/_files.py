@@ -93,6 +93,11 @@ def _property(value: Callable[[File, SyncedFiles], str | None]) -> Property:
     return Property(value, in_allprop=False)
 
 
+def _common(value: Callable[[File, SyncedFiles], str | None]) -> Property:
+    """Return a property that is the same for the ordinary files of a folder, see `File.at`."""
+    return Property(value, in_allprop=False, is_common=True)
+
+
 def _settable(name: str, value: Callable[[File, SyncedFiles], str | None]) -> Property:
     """Return a property that has the value which a client has set, unless the server has one."""
 
@@ -102,7 +107,7 @@ def _settable(name: str, value: Callable[[File, SyncedFiles], str | None]) -> Pr
             return escape(stored_text(file.properties[name]))
         return computed
 
-    return _property(either)
+    return _property(either) if name in (_SHAREES, _PHOTO_SIZE) else _common(either)
 
 
 def _recipients(file: File, tree: SyncedFiles) -> Sequence[tuple[int, str]]:
@@ -110,13 +115,15 @@ def _recipients(file: File, tree: SyncedFiles) -> Sequence[tuple[int, str]]:
 
 
 def _share_types(file: File, tree: SyncedFiles) -> str:
-    types = sorted({kind for kind, _ in _recipients(file, tree)})
+    if not (recipients := _recipients(file, tree)):
+        return ""
+    types = sorted({kind for kind, _ in recipients})
     return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types)
 
 
 def _sharees(file: File, tree: SyncedFiles) -> str:
     """Return with whom a file is shared. The Android app marks shared files by this property."""
-    if not _can_share(file.entry):
+    if not (_recipients(file, tree) and _can_share(file.entry)):
         return ""
     return "".join(
         f"<nc:sharee><nc:id>{escape(name)}</nc:id><nc:display-name>"
@@ -168,26 +175,26 @@ _SETTABLE: Final[Mapping[str, Callable[[File, SyncedFiles], str | None]]] = {
 CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     **PROPERTIES,
     # Nextcloud includes these among all properties, and libraries ask for the free space in that way.
-    QUOTA_AVAILABLE: Property(_available),
+    QUOTA_AVAILABLE: Property(_available, is_common=True),
     QUOTA_USED: evolve(PROPERTIES[QUOTA_USED], in_allprop=True),
     # The chunks of an upload have no id.
     f"{OC}id": _property(lambda file, tree: file.entry.id and client_id(file.entry, tree.user)),
     f"{OC}fileid": _property(lambda f, tree: f.entry.id and str(file_number(f.entry, tree.user))),
     f"{OC}size": _property(lambda file, _: str(file.entry.size)),
-    f"{OC}permissions": _property(lambda file, _: permissions(file.entry)),
-    OWNER_ID: _property(lambda file, tree: escape(_owner(file, tree))),
-    OWNER_NAME: _property(lambda file, tree: escape(tree.people[_owner(file, tree)].label)),
-    "{http://open-collaboration-services.org/ns}share-permissions": _property(_share_permissions),
+    f"{OC}permissions": _common(lambda file, _: permissions(file.entry)),
+    OWNER_ID: _common(lambda file, tree: escape(_owner(file, tree))),
+    OWNER_NAME: _common(lambda file, tree: escape(tree.people[_owner(file, tree)].label)),
+    "{http://open-collaboration-services.org/ns}share-permissions": _common(_share_permissions),
     _SHARE_TYPES: _property(_share_types),
     **{name: _settable(name, value) for name, value in _SETTABLE.items()},
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
-    _FINGERPRINT: _property(lambda _, tree: tree.restore_id),
+    _FINGERPRINT: _common(lambda _, tree: tree.restore_id),
     f"{NC}upload_time": _property(
         lambda file, _: None if file.entry.uploaded is None else str(int(file.entry.uploaded))
     ),
-    f"{NC}is-encrypted": _property(lambda *_: "0"),
-    f"{NC}mount-type": _property(_mount_type),
-    f"{NC}is-mount-root": _property(lambda file, _: "true" if file.entry.owner else "false"),
+    f"{NC}is-encrypted": _common(lambda *_: "0"),
+    f"{NC}mount-type": _common(_mount_type),
+    f"{NC}is-mount-root": _common(lambda file, _: "true" if file.entry.owner else "false"),
     f"{NC}has-preview": _property(
         lambda file, _: "true" if not file.is_collection and has_thumbnail(file.entry) else "false"
     ),

@@ -31,7 +31,7 @@ def id_prefix(number: int) -> str:
 
 def client_id(entry: Entry, user: str) -> str:
     """Return the id that clients store. They read the number at its beginning."""
-    return f"{file_number(entry, user):08}penncloud"
+    return str(file_number(entry, user)).zfill(8) + "penncloud"
 
 
 async def find_number(files: Files, user: str, text: str) -> tuple[Folder, Entry]:

@@ -52,6 +52,8 @@ from penncloud.store.table import StorageFailed
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 _MAX_REQUESTS: Final = 2 * MAX_DEPTH
+# Further files of a listing get no hints. Few of them are downloaded, and a hint saves only one read.
+_HINTED_MEMBERS: Final = 20
 
 
 @frozen
@@ -334,6 +336,8 @@ class PathReader:
             last_id, name = plan.last
             self._loaded[owner, last_id, (name,), needs, ""] = generation
         members = self._table.page(row, ENTRIES.under(plan.listed)) if plan.listed else None
-        for entry in () if members is None else members.values():
-            self._hints.remember(owner, entry)
+        for number, each in enumerate(members or ()):
+            if number >= _HINTED_MEMBERS and not each.value.is_folder:
+                break
+            self._hints.remember(owner, each.value)
         return plan.shared

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final
 
 from penncloud.services.base.locks import Lock
+from penncloud.services.base.records import valid_until
 from penncloud.services.formats.http_dates import http_date
 from penncloud.web.dav.core.resources import Property, Resource, ResourceTree
 from penncloud.web.dav.core.xml import OK, PropertyQuery, Tag, escape
@@ -29,10 +30,12 @@ def _lock_discovery(resource: Resource, tree: ResourceTree[Any]) -> str:
 
 
 STANDARD: Final[Mapping[str, Property]] = {
-    "{DAV:}resourcetype": Property(lambda r, _: "<d:collection/>" if r.is_collection else ""),
+    "{DAV:}resourcetype": Property(
+        lambda r, _: "<d:collection/>" if r.is_collection else "", is_common=True
+    ),
     "{DAV:}getetag": Property(lambda r, _: f'"{r.etag}"'),
     "{DAV:}getlastmodified": Property(lambda r, _: http_date(r.modified)),
-    "{DAV:}supportedlock": Property(lambda *_: _SUPPORTED_LOCKS),
+    "{DAV:}supportedlock": Property(lambda *_: _SUPPORTED_LOCKS, is_common=True),
     LOCKDISCOVERY: Property(_lock_discovery),
 }
 
@@ -40,6 +43,7 @@ STANDARD: Final[Mapping[str, Property]] = {
 def active_lock(lock: Lock, resource: Resource, tree: ResourceTree[Any]) -> str:
     """Return the `activelock` element of a lock that covers a resource."""
     scope = "exclusive" if lock.is_exclusive else "shared"
+    valid_until(0)
     remaining_s = max(0, round(lock.expires - tree.cloud.environment.now()))
     is_collection = resource.is_collection or lock.path != resource.path
     href = escape(tree.root.href(lock.path, is_collection=is_collection))
@@ -73,43 +77,54 @@ class Responses:
             names = list(dict.fromkeys([*live, *names]))
         self.names = frozenset(names)
         # Only properties that the client has named are reported as missing (RFC 4918, 9.1).
-        self._named = frozenset(Tag.of(name).empty for name in query.names)
-        self._live = [(properties[name], Tag.of(name)) for name in names if name in properties]
+        named = frozenset(query.names)
         self._dead = [(name, Tag.of(name).empty) for name in names if name not in properties]
+        self._live, self._individual = [], []
+        for index, name in enumerate(each for each in names if each in properties):
+            tag = Tag.of(name)
+            step = index, properties[name].value, tag, tag.empty if name in named else ""
+            self._live.append(step)
+            if not properties[name].is_common:
+                self._individual.append(step)
+        # The elements of the last resource: one for each live property, and then all dead ones together.
+        self._found = [""] * (len(self._live) + 1)
+        self._missing = self._found.copy()
+        self._likeness: Hashable = None
 
     def response(self, resource: Resource) -> str:
         """Return the element for one resource."""
-        found: list[str] = []
-        missing: list[str] = []
-        for live, tag in self._live:
-            value = live.value(resource, self._tree)
+        tree, found, missing, steps = self._tree, self._found, self._missing, self._individual
+        if resource.likeness is None or resource.likeness != self._likeness:
+            self._likeness, steps = resource.likeness, self._live
+            found[-1], missing[-1] = self._dead_elements(resource)
+        has_values = not self._names_only
+        for index, value_of, tag, if_missing in steps:
+            value = value_of(resource, tree)
             if value is None:
-                if tag.empty in self._named:
-                    missing.append(tag.empty)
-            elif self._names_only or not value:
-                found.append(tag.empty)
+                found[index], missing[index] = "", if_missing
             else:
-                found.append(f"{tag.start}{value}{tag.end}")
+                found[index] = f"{tag.start}{value}{tag.end}" if value and has_values else tag.empty
+                missing[index] = ""
+        href = tree.root.href(resource.path, is_collection=resource.is_collection)
+        absent = propstat(missing, "404 Not Found") if any(missing) else ""
+        present = propstat(found, OK) if not absent or any(found) else ""
+        return f"<d:response><d:href>{href}</d:href>{present}{absent}</d:response>\n"
+
+    def _dead_elements(self, resource: Resource) -> tuple[str, str]:
+        """Return the dead properties that a resource has, and those that it lacks."""
+        found = missing = ""
         for name, empty in self._dead:
             stored = resource.properties.get(name)
             if stored is None:
-                missing.append(empty)
+                missing += empty
             elif self._is_prop:
-                found.append(stored)
-        if resource.properties and not self._is_prop:
-            # Version 0.3 stored some properties that are live now.
-            found += [
-                Tag.of(name).empty if self._names_only else xml
-                for name, xml in resource.properties.items()
-                if name not in self._properties
-            ]
-        href = self._tree.root.href(resource.path, is_collection=resource.is_collection)
-        text = f"<d:response><d:href>{href}</d:href>"
-        if found or not missing:
-            text += propstat(found, OK)
-        if missing:
-            text += propstat(missing, "404 Not Found")
-        return text + "</d:response>\n"
+                found += stored
+        if not self._is_prop:
+            for name, xml in resource.properties.items():
+                # Version 0.3 stored some properties that are live now.
+                if name not in self._properties:
+                    found += Tag.of(name).empty if self._names_only else xml
+        return found, missing
 
 
 def propstat(elements: Sequence[str], status: str, detail: str = "") -> str:

@@ -7,12 +7,13 @@ from typing import Any, Final
 
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Lock, Path
+from penncloud.services.base.records import valid_until
 from penncloud.web.core.errors import ClientGone
 from penncloud.web.dav.core.call import Call
 from penncloud.web.dav.core.errors import DavError
 from penncloud.web.dav.core.properties import LOCKDISCOVERY, Responses
 from penncloud.web.dav.core.resources import R, Resource, ResourceTree
-from penncloud.web.dav.core.xml import MultistatusStream, PropertyQuery, parse_propfind
+from penncloud.web.dav.core.xml import MultistatusStream, PropertyQuery, multistatus, parse_propfind
 
 # What `Depth: infinity` can list. Each collection needs a read of its own.
 MAX_DEEP_RESOURCES: Final = 100_000
@@ -30,21 +31,47 @@ class Listing:
         self._call = call
         self._responses = Responses(call.tree, call.tree.properties, query)
         self.names = self._responses.names
-        self.stream = MultistatusStream(call.request)
+        self.stream = MultistatusStream(call.request, call.tree.listed_together)
 
     async def add(self, resources: Sequence[Resource]) -> None:
-        call, names = self._call, self.names
+        tree, resources = self._call.tree, await self._prepare(resources)
+        for start in range(0, len(resources), tree.listed_together):
+            some = resources[start : start + tree.listed_together]
+            await tree.hold_right(some[0])
+            await self.stream.add_all(map(self._responses.response, some))
+
+    async def body_with(self, resource: Resource) -> bytes:
+        """Return the whole body for one resource, instead of sending it."""
+        return multistatus(map(self._responses.response, await self._prepare([resource])))
+
+    async def _prepare(self, resources: Sequence[Resource]) -> Sequence[Resource]:
+        """Read what the properties need, and return the resources that still exist."""
+        call = self._call
+        resources = await call.tree.prepare(resources, self.names)
+        if LOCKDISCOVERY not in self.names:
+            return resources
         locks: dict[Path, Sequence[Lock]] = {}
-        for resource in await call.tree.prepare(resources, names):
-            if LOCKDISCOVERY in names and not resource.is_unlocked:
+        existing = []
+        for resource in resources:
+            if not resource.is_unlocked:
                 if resource.share not in locks:
                     try:
                         locks[resource.share] = await call.locks_for(resource.share)
                     except call.tree.not_found:
                         continue  # The share has just ended.
                 resource.locks = locks[resource.share]
-            await call.tree.hold_right(resource)
-            await self.stream.add(self._responses.response(resource))
+            existing.append(resource)
+        return existing
+
+
+async def poll(call: Call) -> bytes:
+    """Return the body for PROPFIND with depth 0. A `RowCache` can keep that of a collection."""
+    listing = Listing(call, parse_propfind(call.request))
+    call.tree.expect_listing(listing.names, has_members=False)
+    resource = await call.resource()
+    if not resource.is_collection:
+        valid_until(0)  # Programs ask once for each of many files, which would displace the polls.
+    return await listing.body_with(resource)
 
 
 async def propfind(call: Call) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
 from typing import Any, ClassVar, Generic, TypeVar
 
 from attrs import define, field, frozen
@@ -29,6 +29,7 @@ class Resource:
     share: Path = ()  # if it belongs to another user: the first name of `path`
     locks: Sequence[Lock] = field(default=(), init=False)  # the core adds them for listings
     is_unlocked: bool = False  # `prepare` has found that there are no locks to read
+    likeness: Hashable = None  # see `Property.is_common`; None if it has dead properties
 
 
 R = TypeVar("R", bound=Resource)
@@ -55,11 +56,18 @@ class Property:
         resource does not have the property.
     in_allprop: clients that want all properties get it, too.
     needs_lock: it is a part of the resource, so a lock prevents changes of it.
+    is_common: resources with equal `likeness` have the same value, so a listing computes it once for them.
     """
 
     value: Callable[[Any, Any], str | None]
     in_allprop: bool = True
     needs_lock: bool = True
+    is_common: bool = False
+
+
+def has_conditions(request: WebRequest) -> bool:
+    names = (b"if-match", b"if-none-match", b"if-unmodified-since", b"if")
+    return any(map(request.requestHeaders.hasHeader, names))
 
 
 class ResourceTree(ABC, Generic[R]):
@@ -79,6 +87,10 @@ class ResourceTree(ABC, Generic[R]):
     # For the header Allow. The core serves only these, so a tree implements only what they need.
     methods: ClassVar[Sequence[str]] = METHODS
     max_report_bytes: ClassVar[int] = MAX_XML_BYTES
+    # A `RowCache` may keep the properties of a collection.
+    is_cacheable: ClassVar[bool] = False
+    # Resources that a listing writes in one step. With more than one, `hold_right` gets only the first.
+    listed_together: ClassVar[int] = 1
 
     def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
         self.cloud = cloud
@@ -89,8 +101,7 @@ class ResourceTree(ABC, Generic[R]):
     @property
     def is_conditional(self) -> bool:
         """Whether the client has checked in which state the resource is."""
-        names = ("if-match", "if-none-match", "if-unmodified-since", "if")
-        return any(self.request.getHeader(name) is not None for name in names)
+        return has_conditions(self.request)
 
     @abstractmethod
     async def lookup(self, path: Path) -> R:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
@@ -10,6 +11,7 @@ from xml.etree.ElementTree import Element
 from attrs import frozen
 
 from penncloud.services.base.locks import ReadOnlyLocks, TooManyLocks
+from penncloud.services.base.records import RowCache
 from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.conditions import is_cached
 from penncloud.web.core.context import WebContext
@@ -19,10 +21,19 @@ from penncloud.web.dav.core.call import Call, Handler, respond, run
 from penncloud.web.dav.core.changes import copy, delete, is_small, mkcol, move, put
 from penncloud.web.dav.core.errors import DavError, error_body
 from penncloud.web.dav.core.locking import lock, unlock
-from penncloud.web.dav.core.propfind import propfind
+from penncloud.web.dav.core.propfind import poll, propfind
 from penncloud.web.dav.core.proppatch import proppatch
-from penncloud.web.dav.core.resources import ResourceTree
-from penncloud.web.dav.core.xml import MAX_ELEMENTS, MAX_XML_BYTES, parse_large
+from penncloud.web.dav.core.resources import ResourceTree, has_conditions
+from penncloud.web.dav.core.xml import (
+    MAX_ELEMENTS,
+    MAX_XML_BYTES,
+    begin_multistatus,
+    parse_large,
+    parse_propfind,
+)
+
+# Responses to polls, for each address at which a tree is mounted. One takes about 1.5 kB.
+MAX_POLL_BYTES: Final = 16 * 1024 * 1024
 
 Report = Callable[[Call, Element], Awaitable[bytes | None]]
 _T = TypeVar("_T", bound=ResourceTree[Any])
@@ -40,13 +51,26 @@ class WebDav(Generic[_T]):
         """Serve the tree at `url`, which can contain `<user>`. For the method REPORT, see `reports`."""
         handlers = {name: each for name, each in HANDLERS.items() if name in self._kind.methods}
         handlers |= more_methods
+        polls: RowCache[Hashable, bytes | None] = RowCache(
+            self._context.cloud.table, MAX_POLL_BYTES, self._context.environment.now
+        )
 
-        async def serve(request: WebRequest, user: str = "", **_: str) -> bytes | None:
+        async def handle(handler: Handler, request: WebRequest, user: str) -> bytes | None:
             tree = self.open(request, self.root(request, url, user))
             path = tree.root.path(request.path)
             if request.method == b"PUT" and is_small(request):
                 await request.load()
-            return await run(handlers[request.method.decode()], tree, path)
+            return await run(handler, tree, path)
+
+        async def serve(
+            request: WebRequest, user: str = "", path: str = "", **_: str
+        ) -> bytes | None:
+            if not (self._kind.is_cacheable and _is_poll(request, is_root=not path)):
+                return await handle(handlers[request.method.decode()], request, user)
+            key = request.login.name, request.path, request.data
+            body = await polls.get(key, partial(handle, poll, request, user))
+            begin_multistatus(request)
+            return body
 
         for rule in (url, f"{url}/", f"{url}/<path:path>"):
             # These have other limits for their bodies.
@@ -87,6 +111,17 @@ class WebDav(Generic[_T]):
         """Return the user's root at `url`, with `<user>` spelled like `user` if that is the user's name."""
         name = user if user and self.is_own_name(request, user) else request.login.name
         return Root(url.replace("<user>", quote(name, safe="@")))
+
+
+def _is_poll(request: WebRequest, *, is_root: bool) -> bool:
+    """Return whether clients repeat a request: for properties of the root, or only for an ETag."""
+    if (
+        request.method != b"PROPFIND"
+        or request.getHeader(b"depth") != b"0"
+        or has_conditions(request)
+    ):
+        return False
+    return is_root or parse_propfind(request).names == ["{DAV:}getetag"]
 
 
 def reports(known: Mapping[str, Report], max_elements: int = MAX_ELEMENTS) -> Handler:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import Final, Literal
 from xml.etree.ElementTree import Element, ParseError, register_namespace, tostring
 from xml.parsers.expat import ExpatError, ParserCreate, XMLParserType
@@ -38,6 +39,10 @@ _HELD_CHARS: Final = 128 * 1024
 _FEW_RESOURCES: Final = 50
 # Part of a large body that is parsed without giving way.
 _PARSED_BYTES: Final = 8 * 1024
+# Each client sends a few bodies of PROPFIND again and again.
+_REMEMBERED_QUERIES: Final = 64
+_REMEMBERED_QUERY_BYTES: Final = 8 * 1024
+_REMEMBERED_TAGS: Final = 100
 
 # Statuses of properties (RFC 4918, 9.2.1).
 OK: Final = "200 OK"
@@ -56,6 +61,8 @@ _PREFIXES: Final = {
 }
 _DECLARATIONS: Final = [f' xmlns:{prefix}="{namespace}"' for namespace, prefix in _PREFIXES.items()]
 DECLARATIONS: Final = "".join(_DECLARATIONS)
+_MULTISTATUS_START: Final = f"{HEADER}<d:multistatus{DECLARATIONS}>\n"
+_MULTISTATUS_END: Final = "</d:multistatus>\n"
 _LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
 # So that the stored properties of clients have these prefixes, too. Version 0.3 declares only the first four.
 for _namespace, _prefix in list(_PREFIXES.items())[:4]:
@@ -67,6 +74,8 @@ _ESCAPED: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;"}
 
 def escape(text: str) -> str:
     """Return text for XML. Characters that are not allowed in XML are replaced."""
+    if _SPECIAL.search(text) is None:
+        return text
     return _SPECIAL.sub(lambda match: _ESCAPED.get(match[0], "\ufffd"), text)
 
 
@@ -79,6 +88,7 @@ class Tag:
     empty: str
 
     @staticmethod
+    @lru_cache(_REMEMBERED_TAGS)
     def of(name: str) -> Tag:
         namespace, _, local = name.removeprefix("{").rpartition("}")
         prefix = _PREFIXES.get(namespace)
@@ -93,10 +103,14 @@ class Tag:
 
 def parse(request: WebRequest, root: str = "") -> Element | None:
     """Return the body, or None if it is empty. Raises WebError, also if it is not the element `DAV:root`."""
-    if not request.data.strip():
+    return _parse(request.data, root)
+
+
+def _parse(data: bytes, root: str) -> Element | None:
+    if not data.strip():
         return None
     # XML allows no space before its declaration, but templates in programs often begin with a new line.
-    data = request.data.lstrip(b" \t\r\n")
+    data = data.lstrip(b" \t\r\n")
     with _invalid_xml_refused():
         _limit_checker(MAX_ELEMENTS).Parse(data, True)
         element: Element = fromstring(data, forbid_dtd=True)
@@ -185,36 +199,53 @@ def document(request: WebRequest, root: str, content: str, prefix: str = "d") ->
     return f"{HEADER}<{prefix}:{root}{DECLARATIONS}>{content}</{prefix}:{root}>\n".encode()
 
 
+def multistatus(responses: Iterable[str]) -> bytes:
+    """Return the body with some `response` elements."""
+    return "".join((_MULTISTATUS_START, *responses, _MULTISTATUS_END)).encode()
+
+
+def begin_multistatus(request: WebRequest) -> None:
+    request.setResponseCode(207, b"Multi-Status")
+    request.setHeader(b"content-type", CONTENT_TYPE)
+
+
 @define
 class MultistatusStream:
     """A multistatus response of any length, which is sent while it is written. Methods raise ClientGone."""
 
     _request: WebRequest
+    _added_together: int = 1  # resources
     _held: list[str] = field(factory=list, init=False)
     _held_chars: int = field(default=0, init=False)
     _pace: Pace = field(init=False)
 
     def __attrs_post_init__(self) -> None:
-        self._pace = Pace(self._request.environment, _FEW_RESOURCES)
+        self._pace = Pace(self._request.environment, _FEW_RESOURCES // self._added_together)
 
     async def add(self, response: str) -> None:
-        self._held.append(response)
-        self._held_chars += len(response)
+        await self.add_all((response,))
+
+    async def add_all(self, responses: Iterable[str]) -> None:
+        """Add up to `added_together` responses, and then give way if it is time."""
+        for response in responses:
+            self._held.append(response)
+            self._held_chars += len(response)
+            if self._held_chars > (
+                _HELD_CHARS if self._request.startedWriting else _FIRST_HELD_CHARS
+            ):
+                await self.flush()
         await self._pace.step()
-        if self._held_chars > (_HELD_CHARS if self._request.startedWriting else _FIRST_HELD_CHARS):
-            await self.flush()
 
     async def flush(self) -> None:
         if not self._request.startedWriting:
-            self._request.setResponseCode(207, b"Multi-Status")
-            self._request.setHeader("content-type", CONTENT_TYPE)
-            self._held.insert(0, f"{HEADER}<d:multistatus{DECLARATIONS}>\n")
+            begin_multistatus(self._request)
+            self._held.insert(0, _MULTISTATUS_START)
         data = "".join(self._held).encode()
         self._held, self._held_chars = [], 0
         await self._request.send(data)
 
     async def finish(self) -> None:
-        self._held.append("</d:multistatus>\n")
+        self._held.append(_MULTISTATUS_END)
         await self.flush()
         self._request.finish()
 
@@ -228,7 +259,13 @@ class PropertyQuery:
 
 
 def parse_propfind(request: WebRequest) -> PropertyQuery:
-    root = parse(request, "propfind")
+    is_short = len(request.data) <= _REMEMBERED_QUERY_BYTES
+    return (_propfind_query if is_short else _propfind_query.__wrapped__)(request.data)
+
+
+@lru_cache(_REMEMBERED_QUERIES)
+def _propfind_query(data: bytes) -> PropertyQuery:
+    root = _parse(data, "propfind")
     query = PropertyQuery("allprop") if root is None else property_query(root)
     if query is None:
         raise WebError(400, "The body selects no properties.")

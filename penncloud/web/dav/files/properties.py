@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from typing import Final
 
 from attrs import define
@@ -12,7 +11,7 @@ from attrs import define
 from penncloud.services.base.locks import Path
 from penncloud.services.files.home.favourites import is_shared
 from penncloud.services.files.tree.entries import FAVOURITE, Entry
-from penncloud.services.formats.http_dates import http_date
+from penncloud.services.formats.http_dates import http_date, rfc_3339_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav.core.properties import STANDARD
@@ -39,8 +38,18 @@ class File(Resource):
     @staticmethod
     def at(path: Path, entry: Entry) -> File:
         share = path[:1] if is_shared(entry) else ()
+        is_folder, likeness = entry.is_folder, None
+        if not (is_folder or entry.owner or entry.properties):
+            likeness = entry.folder, entry.is_read_only, entry.denied
         return File(
-            path, entry.is_folder, entry.etag, entry.modified, entry.properties, share, entry=entry
+            path,
+            is_folder,
+            entry.etag,
+            entry.modified,
+            entry.properties,
+            share,
+            likeness=likeness,
+            entry=entry,
         )
 
 
@@ -63,10 +72,6 @@ def _created(write: Callable[[int], str], *, in_allprop: bool = False) -> Proper
     return Property(value, in_allprop)
 
 
-def _rfc_3339_date(unix_s: int) -> str:
-    return datetime.fromtimestamp(unix_s, UTC).isoformat()[:19] + "Z"
-
-
 def _favourite(file: File, _: object) -> str | None:
     return None if file.is_favourite is None else str(int(file.is_favourite))
 
@@ -85,12 +90,12 @@ PROPERTIES: Final[Mapping[str, Property]] = {
         lambda file, _: None if file.is_collection else media_type(file.entry.name)
     ),
     **dict.fromkeys(MODIFIED[1:], Property(STANDARD[MODIFIED[0]].value, in_allprop=False)),
-    CREATED[0]: _created(_rfc_3339_date, in_allprop=True),
+    CREATED[0]: _created(rfc_3339_date, in_allprop=True),
     CREATED[1]: _created(str),
     CREATED[2]: _created(http_date),
     # RFC 4331, 2: not for clients that want all properties.
-    QUOTA_AVAILABLE: Property(_available, in_allprop=False),
-    QUOTA_USED: Property(_used, in_allprop=False),
+    QUOTA_AVAILABLE: Property(_available, in_allprop=False, is_common=True),
+    QUOTA_USED: Property(_used, in_allprop=False, is_common=True),
     # With it, rclone and others compare files without downloading them.
     CHECKSUMS: Property(_checksums, in_allprop=False, needs_lock=False),
     # A favourite is no part of the file, so it needs neither its lock nor the right to edit.

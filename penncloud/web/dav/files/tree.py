@@ -61,6 +61,8 @@ class DavFiles(ResourceTree[File]):
     properties = PROPERTIES
     # The cells in the user's row that properties need.
     spans: ClassVar[Mapping[str, tuple[Span[Any, Any], ...]]] = {FAVOURITE: (FAVOURITES,)}
+    is_cacheable = True
+    listed_together = 25
     not_found = NoSuchEntry
     errors = {
         NoSuchEntry: 404,
