@@ -13,7 +13,7 @@ from penncloud.services.leaving.deletions import LATE_ROUND_S
 from penncloud.services.mail.queue import items as queue
 from penncloud.services.mail.queue import waiting as queue_list
 from penncloud.web.admin import _addresses, _deletions, _jobs, _mail_queue, _users
-from penncloud.web.files import _actions, _search, _shares, _trash
+from penncloud.web.files import _folders, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
 from tests.harness.chat import say
 from tests.harness.costs import CostCase
@@ -62,7 +62,7 @@ class FileListTests(CostCase):
     async def setUp(self):
         await super().setUp()
         for module, name in (
-            (_actions, "PAGE_ENTRIES"),
+            (_folders, "PAGE_ENTRIES"),
             (_search, "_MAX_RECENT"),
             (_trash, "_PAGE_ENTRIES"),
             (_shares, "_PAGE_ENTRIES"),
@@ -171,17 +171,32 @@ class ReceivedSharesTests(CostCase):
             "received shares": ("folder 1", "GET", f"{SHARES}&shared_with_me=true"),
         }
 
-    async def added_requests(self, owners):
-        self.owners = owners
+    async def send(self, *request):
+        if self.is_changing:
+            await self.cloud.files.home("ann").create_file(ROOT, "f", b"", overwrite=True)
+            self.table.cost.clear()
+        return await super().send(*request)
+
+    async def costs(self, size):
+        await super().costs(size)  # A `RowCache` hits from its third call on.
+        return await super().costs(size)
+
+    async def added_requests(self, owners, is_changing=True):
+        self.owners, self.is_changing = owners, is_changing
         small, large = await self.costs(5), await self.costs(25)
         return {name: (large[name]["requests"] - small[name]["requests"]) / 20 for name in small}
 
     async def test_more_shares_of_an_owner_take_no_more_requests(self):
         self.assertEqual(set((await self.added_requests(owners=1)).values()), {0})
 
-    async def test_owners_take_a_few_requests_in_listings_and_none_in_polls(self):
-        expected = {"ETag of the root": 0, "page of the root": 3, "received shares": 3}
-        expected |= {"root": 4, "all properties": 5}
+    async def test_owners_take_no_requests_in_polls_without_a_change(self):
+        added = await self.added_requests(owners=25, is_changing=False)
+        self.assertEqual((added["ETag of the root"], added["page of the root"]), (0, 0))
+
+    async def test_owners_take_a_few_requests_in_listings(self):
+        # The ETag asks once for the stamps of eight owners.
+        expected = {"ETag of the root": 0.15, "page of the root": 3, "received shares": 3}
+        expected |= {"root": 4.15, "all properties": 5.15}
         self.assertEqual(await self.added_requests(owners=25), expected)
 
 

@@ -16,8 +16,10 @@ def local_text(unix_s: float, zone: tzinfo) -> str:
         local = datetime.fromtimestamp(unix_s, zone)
     except (OverflowError, ValueError):  # It is on the first or last day of the calendar.
         local = datetime.fromtimestamp(unix_s, UTC)
-    name = local.strftime("%Z")
-    return f"{local:%Y-%m-%d %H:%M} {name if name.isalpha() else local.strftime('%z')}"
+    name = local.tzname() or ""
+    # `strftime` takes several times as long, and lists have many times.
+    text = local.isoformat(" ", "minutes")[:16].lstrip("0")
+    return f"{text} {name if name.isalpha() else local.strftime('%z')}"
 
 
 def end_of_day(day: date, zone: tzinfo) -> float:

@@ -1,7 +1,7 @@
 """Files in the browser.
 
-- `_actions.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content, and the actions at
-  `/file/...`
+- `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
+- `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
 - `_notes.py`: the editor for text files, and their endpoints in the JSON API
 - `_live.py`: live updates of shared folders
@@ -32,6 +32,7 @@ from penncloud.web.files._api import api
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, with_error_responses
+from penncloud.web.files._folders import FolderPages
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
@@ -68,10 +69,10 @@ def mount(app: Application, context: WebContext) -> None:
     def route(url: str, function: Callable[..., Awaitable[bytes | None]], **options: Any) -> None:
         app.route(url, **options)(with_error_responses(function))
 
-    actions = Actions(context)
-    route("/files/", actions.path)
-    route("/files/<path:path>", actions.path)
-    route("/file/list", actions.listing)
+    folders, actions = FolderPages(context), Actions(context)
+    route("/files/", folders.path)
+    route("/files/<path:path>", folders.path)
+    route("/file/list", folders.listing)
     route("/file/entry", actions.entry)
     search = SearchPages(context)
     route("/file/search", search.search)
@@ -126,7 +127,7 @@ def mount(app: Application, context: WebContext) -> None:
     route("/file/upload", uploads.form, **form)
     sharing_route("/s/<token>/upload", access="public", **form)(links.upload)
 
-    tus = Tus(context, actions)
+    tus = Tus(context, folders)
     app.route("/files/tus", methods=["OPTIONS"], programs=True)(tus.options)
     route("/files/tus/<upload_id>", tus.status, methods=["HEAD"], programs=True)
     route("/files/tus/<upload_id>", tus.cancel, methods=["DELETE"], programs=True)

@@ -1,4 +1,4 @@
-"""Folder pages, and actions on files and folders. See `_arguments` for what clients send."""
+"""Actions on files and folders. See `_arguments` for what clients send."""
 
 from __future__ import annotations
 
@@ -6,139 +6,29 @@ from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from penncloud.platform.long_work import paced
-from penncloud.services.base.concurrency import both
-from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import list_sorted
-from penncloud.services.files.tree.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
-from penncloud.services.files.tree.index import Order
-from penncloud.services.files.tree.paths import DOWNLOAD
+from penncloud.services.files.tree.entries import ROOT, FilesError
 from penncloud.services.files.writing.editing import BatchResult
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import Arguments, read_arguments
-from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
     FilePages,
     breadcrumbs,
     describe,
     describe_error,
-    names_of,
-    shows_hidden,
     upload_id,
     url_of,
 )
-from penncloud.web.files._previews import requested_preview
+from penncloud.web.files._folders import PAGE_ENTRIES
 
-# Entries of a page. Scripts load more while the user scrolls.
-PAGE_ENTRIES: Final = 200
 # Deleted entries that can be restored with "Undo" on a page without scripts. Their ids are in its address.
 _MAX_UNDONE: Final = 50
 
 
 class Actions(FilePages):
-    """Routes `/files/...` and `/file/...`, except uploads."""
-
-    async def path(self, request: WebRequest, path: str = "") -> bytes | None:
-        home = self._home(request)
-        try:
-            await home.read_ahead(names_of(path), DOWNLOAD)
-            found = await home.resolve(names_of(path))
-        except (NoSuchEntry, TooDeep) as error:
-            raise WebError(404, sentence(error)) from error
-        if isinstance(found, Folder):
-            return await self._folder(request, home, found)
-        if path.endswith("/"):
-            raise WebError(404, "There is no such folder.")
-        folder = tuple(names_of(path)[:-1])
-        file = describe(found, folder)
-        preview = await requested_preview(
-            self._context, request, home, found, file, folder_url=url_of(folder)
-        )
-        if preview is not None:
-            return preview
-        await send_content(request, home, found, bool(request.query.text("view", "")))
-        return None
-
-    async def _folder(self, request: WebRequest, home: Home, folder: Folder) -> bytes:
-        query = request.query
-        cursor = query.text("from", "")
-        order, is_descending = _order(request)
-        # An id for each deleted entry, after a form without scripts.
-        trashed = query.all("trashed")
-        entries, next_cursor = await self._list(request, home, folder, cursor, PAGE_ENTRIES)
-        place = await home.places.place(folder.id)
-        return await self._context.long_page(
-            request,
-            "files/folder.html",
-            folder=folder,
-            is_read_only=not place.can_edit,
-            denied=place.denied,
-            crumbs=breadcrumbs(folder),
-            entries=entries,
-            cursor=next_cursor,
-            shows_tiles=request.cookie("penncloud_tiles") == "1",
-            first_page=not cursor,
-            order=order,
-            is_descending=is_descending,
-            trashed=trashed,
-            max_upload_bytes=self._context.config.max_upload_bytes,
-            # An id for the plain form, so that its files are stored once if it is sent twice.
-            upload=self._context.environment.entropy(16).hex(),
-        )
-
-    async def _list(
-        self, request: WebRequest, home: Home, folder: Folder, cursor: str, limit: int
-    ) -> tuple[list[dict[str, Any]], str]:
-        """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
-        order, is_descending = _order(request)
-        listing, shared_ids = await both(
-            list_sorted(
-                home,
-                folder.id,
-                order,
-                descending=is_descending,
-                cursor=cursor or None,
-                limit=limit,
-                with_hidden=shows_hidden(request),
-            ),
-            home.shared_ids(folder.id),
-        )
-        entries = [
-            describe(entry, folder.names, is_shared=entry.id.rpartition(":")[2] in shared_ids)
-            async for entry in paced(self._context.environment, listing.entries)
-        ]
-        shared = [each for each in entries if each["owner"] and not each["is_team_folder"]]
-        people = await self._cloud.people.get_many(each["owner"] for each in shared)
-        for each in shared:
-            each["owner_name"] = people[each["owner"]].label
-        return entries, listing.cursor or ""
-
-    async def listing(self, request: WebRequest) -> bytes:
-        """Return some entries of a folder as JSON."""
-        home = self._home(request)
-        query = request.query
-        limit = query.integer("limit", 200, 1, 500)
-        folder = await home.folder(query.text("folder"))
-        entries, cursor = await self._list(request, home, folder, query.text("cursor", ""), limit)
-        place = await home.places.place(folder.id)
-        return json_response(
-            request,
-            {
-                "folder": folder.id,
-                "is_read_only": not place.can_edit,
-                "denied": place.denied,
-                "crumbs": [
-                    {"name": name, "url": url, "id": each}
-                    for (name, url), each in zip(
-                        breadcrumbs(folder), (ROOT, *(each for each, _ in folder.path)), strict=True
-                    )
-                ],
-                "entries": entries,
-                "cursor": cursor,
-            },
-        )
+    """Routes `/file/...`, except uploads."""
 
     async def entry(self, request: WebRequest) -> bytes:
         """Return one entry as JSON, or null.
@@ -273,12 +163,3 @@ class Actions(FilePages):
         folder = await self._home(request).folder(arguments.folder)
         undo = urlencode([("trashed", each) for each in result.trash_ids[:_MAX_UNDONE]])
         return see_other(request, url_of(folder.names) + (undo and f"?{undo}"))
-
-
-def _order(request: WebRequest) -> tuple[Order, bool]:
-    """Return by what a folder is to be sorted, and whether in descending order."""
-    orders: dict[str, Order] = {"": "name", "name": "name", "size": "size", "modified": "modified"}
-    order = orders.get(request.query.text("sort", ""))
-    if order is None:
-        raise WebError(400, "Files can be sorted by name, size and modified.")
-    return order, request.query.text("order", "") == "descending"

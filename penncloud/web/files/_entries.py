@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable
-from functools import wraps
+from functools import lru_cache, wraps
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -113,10 +113,15 @@ def upload_id(request: WebRequest) -> str:
 def shows_hidden(request: WebRequest) -> bool:
     """Return whether to list the Finder's files. `?hidden=1` or `0` chooses that for an hour."""
     chosen = request.query.text("hidden", "")
-    if chosen not in ("0", "1"):
-        return request.cookie("penncloud_hidden") == "1"
-    request.set_cookie("penncloud_hidden", chosen, 3600)
-    return chosen == "1"
+    if chosen in ("0", "1"):
+        request.set_cookie("penncloud_hidden", chosen, 3600)
+    return wants_hidden(request)
+
+
+def wants_hidden(request: WebRequest) -> bool:
+    """Like `shows_hidden`, without remembering the choice."""
+    chosen = request.query.text("hidden", "")
+    return (chosen if chosen in ("0", "1") else request.cookie("penncloud_hidden")) == "1"
 
 
 # Entries
@@ -129,23 +134,25 @@ def describe(
 
     `url` is its address, if that is not below `/files/`. `is_shared`: the user shares it with others.
     """
-    url = url or url_of((*names, entry.name))
+    quoted, is_folder = quote(entry.name, safe=""), entry.is_folder
+    folder_url, details_url = _addresses_in(entry.folder, names)
+    url = url or folder_url + quoted
     return {
         "name": entry.name,
         "kind": entry.kind,
-        "id": entry.id if entry.is_folder else "",
+        "id": entry.id if is_folder else "",
         # Text, because numbers in JavaScript have 53 bits.
         "version": str(entry.version),
         "owner": entry.owner,
         "is_team_folder": entry.is_team_folder,
         "is_shared": is_shared,
-        "icon": icon(entry.name, entry.is_folder),
+        "icon": icon(entry.name, is_folder),
         "url": url,
-        "download": f"/file/zip?folder={quote(entry.id)}" if entry.is_folder else url,
+        "download": f"/file/zip?folder={quote(entry.id)}" if is_folder else url,
         "hides_download": not entry.can_download,
-        "details": "/file/details?" + urlencode({"folder": entry.folder, "name": entry.name}),
-        "view": f"{url}?view=1" if not entry.is_folder and inline_type(entry.name) else "",
-        "preview": "" if entry.is_folder else f"{url}?preview=1",
+        "details": details_url + quoted.replace("%20", "+"),
+        "view": f"{url}?view=1" if not is_folder and inline_type(entry.name) else "",
+        "preview": "" if is_folder else f"{url}?preview=1",
         "thumbnail": f"{url}?thumbnail={entry.blob.id}" if has_thumbnail(entry) else "",
         "picture": f"{url}?picture={entry.blob.id}",
         "size": entry.size,
@@ -153,6 +160,12 @@ def describe(
         "modified": iso_time(entry.modified),
         "modified_text": time_text(entry.modified),
     }
+
+
+@lru_cache(16)
+def _addresses_in(folder_id: str, names: tuple[str, ...]) -> tuple[str, str]:
+    """Return how the addresses of a folder's entries begin, and those of their details."""
+    return url_of((*names, "")), "/file/details?" + urlencode({"folder": folder_id, "name": ""})
 
 
 def inline_type(name: str) -> str | None:

@@ -33,9 +33,9 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
 from penncloud.web.files._entries import FilePages
+from penncloud.web.files._folders import FolderPages
 from penncloud.web.files._uploads import in_background, modified_time
 
 _VERSION: Final = "1.0.0"
@@ -46,9 +46,9 @@ _CONTENT_TYPE: Final = "application/offset+octet-stream"
 class Tus(FilePages):
     """Routes `/files/tus` and `/files/tus/ID`."""
 
-    def __init__(self, context: WebContext, actions: Actions) -> None:
+    def __init__(self, context: WebContext, folders: FolderPages) -> None:
         super().__init__(context)
-        self._actions = actions
+        self._folders = folders
         self._max_upload_bytes = context.config.max_upload_bytes
 
     def options(self, request: WebRequest) -> bytes:
@@ -85,7 +85,7 @@ class Tus(FilePages):
 
     async def status(self, request: WebRequest, upload_id: str) -> bytes | None:
         if request.getHeader("tus-resumable") is None:
-            return await self._actions.path(request, f"tus/{upload_id}")
+            return await self._folders.path(request, f"tus/{upload_id}")
         _check_version(request)
         uploads = self._uploads(request)
         try:

@@ -57,6 +57,8 @@ MAX_INDEX_CELLS: Final = 5
 _KEY_BYTES: Final = 600
 MAX_KEY_BYTES: Final = _KEY_BYTES + 1 + MAX_NAME_BYTES
 NUMBER_BYTES: Final = 17
+# After each change, an open page has its folder sorted again.
+_REMEMBERED_KEYS: Final = 2000
 _SIGN_BIT: Final = 1 << 63
 _ALL_BITS: Final = (1 << 64) - 1
 
@@ -85,6 +87,7 @@ def ordered(folder_id: str, order: Order | Literal["d"]) -> Index:
     return ORDER.under(folder_id).under(order)
 
 
+@lru_cache(_REMEMBERED_KEYS)
 def name_key(name: str) -> bytes:
     """Return the KEY of a name. It ends with a slash and the name."""
     key = natural_key(name)

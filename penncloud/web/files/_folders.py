@@ -1,0 +1,217 @@
+"""The page of a folder, its entries for scripts, and the content of a file at the same kind of address."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+from attrs import frozen
+from markupsafe import Markup
+
+from penncloud.platform.cache import Cache
+from penncloud.platform.long_work import chunks, paced
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import RowCache, valid_until
+from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.sorting import list_sorted
+from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, TooDeep, Use
+from penncloud.services.files.tree.index import Order
+from penncloud.services.files.tree.paths import DOWNLOAD
+from penncloud.web.core.application import json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import reader_zone
+from penncloud.web.files._downloads import send_content
+from penncloud.web.files._entries import (
+    FilePages,
+    breadcrumbs,
+    describe,
+    names_of,
+    shows_hidden,
+    url_of,
+    wants_hidden,
+)
+from penncloud.web.files._previews import requested_preview
+
+# Entries of a page. Scripts load more while the user scrolls.
+PAGE_ENTRIES: Final = 200
+# For the rendered rows of whole pages, and again for single ones. A row takes about 2 kB.
+MAX_RENDERED_BYTES: Final = 8 * 1024 * 1024
+_ROWS_PER_STEP: Final = 10
+
+
+class _Item(msgspec.Struct, gc=False):
+    """An entry, and all else that its row shows."""
+
+    entry: Entry
+    names: tuple[str, ...]  # the path of its folder
+    is_shared: bool
+    owner_name: str
+
+    def described(self) -> dict[str, Any]:
+        described = describe(self.entry, self.names, is_shared=self.is_shared)
+        if self.owner_name:
+            described["owner_name"] = self.owner_name
+        return described
+
+
+@frozen
+class _Page:
+    folder: Folder
+    can_edit: bool
+    denied: tuple[Use, ...]
+    rows: Markup
+    cursor: str
+
+
+class FolderPages(FilePages):
+    """Routes `/files/...` and `/file/list`."""
+
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._pages: RowCache[Hashable, _Page | Entry] = RowCache(
+            self._cloud.table, MAX_RENDERED_BYTES, context.environment.now, _size_bytes
+        )
+        # Not among the fragments of templates, because an `Entry` has no hash. It is the version here.
+        self._rows: Cache[Hashable, str] = Cache(MAX_RENDERED_BYTES)
+
+    async def path(self, request: WebRequest, path: str = "") -> bytes | None:
+        home = self._home(request)
+        key = request.login.name, request.uri, wants_hidden(request), reader_zone.get()
+        found = await self._pages.get(key, partial(self._find, request, home, path))
+        if isinstance(found, _Page):
+            return self._respond(request, found)
+        if path.endswith("/"):
+            raise WebError(404, "There is no such folder.")
+        folder = tuple(names_of(path)[:-1])
+        file = describe(found, folder)
+        preview = await requested_preview(
+            self._context, request, home, found, file, folder_url=url_of(folder)
+        )
+        if preview is not None:
+            return preview
+        await send_content(request, home, found, bool(request.query.text("view", "")))
+        return None
+
+    async def _find(self, request: WebRequest, home: Home, path: str) -> _Page | Entry:
+        try:
+            await home.read_ahead(names_of(path), DOWNLOAD)
+            found = await home.resolve(names_of(path))
+        except (NoSuchEntry, TooDeep) as error:
+            raise WebError(404, sentence(error)) from error
+        if isinstance(found, Entry):
+            valid_until(0)  # Reading a file with its content is as fast as asking for stamps.
+            return found
+        items, cursor = await self._list(
+            request, home, found, request.query.text("from", ""), PAGE_ENTRIES
+        )
+        place = await home.places.place(found.id)
+        return _Page(found, place.can_edit, place.denied, await self._render(items), cursor)
+
+    async def _render(self, items: list[_Item]) -> Markup:
+        macros: Any = self._context.templates.get_template("files/parts.html").module
+        zone, rows = reader_zone.get(), []
+        async for some in paced(self._context.environment, chunks(items, _ROWS_PER_STEP)):
+            for item in some:
+                key = item.entry.folder, item.entry.id, zone
+                row = self._rows.get(key, item)
+                if row is None:
+                    row = macros.row(item.described())
+                    # The entry stays in memory too, and its properties can be large.
+                    size_bytes = row.__sizeof__() + 3 * len(msgspec.msgpack.encode(item.entry))
+                    self._rows.put(key, row, item, size_bytes=size_bytes)
+                rows.append(row)
+        return Markup("".join(rows))
+
+    def _respond(self, request: WebRequest, page: _Page) -> bytes:
+        shows_hidden(request)  # sets the cookie
+        order, is_descending = _order(request)
+        return self._context.page(
+            request,
+            "files/folder.html",
+            folder=page.folder,
+            is_read_only=not page.can_edit,
+            denied=page.denied,
+            crumbs=breadcrumbs(page.folder),
+            rows=page.rows,
+            cursor=page.cursor,
+            shows_tiles=request.cookie("penncloud_tiles") == "1",
+            first_page=not request.query.text("from", ""),
+            order=order,
+            is_descending=is_descending,
+            # An id for each deleted entry, after a form without scripts.
+            trashed=request.query.all("trashed"),
+            max_upload_bytes=self._context.config.max_upload_bytes,
+            # An id for the plain form, so that its files are stored once if it is sent twice.
+            upload=self._context.environment.entropy(16).hex(),
+        )
+
+    async def _list(
+        self, request: WebRequest, home: Home, folder: Folder, cursor: str, limit: int
+    ) -> tuple[list[_Item], str]:
+        """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
+        order, is_descending = _order(request)
+        listing, shared_ids = await both(
+            list_sorted(
+                home,
+                folder.id,
+                order,
+                descending=is_descending,
+                cursor=cursor or None,
+                limit=limit,
+                with_hidden=wants_hidden(request),
+            ),
+            home.shared_ids(folder.id),
+        )
+        names = folder.names
+        items = [
+            _Item(each, names, each.id.rpartition(":")[2] in shared_ids, "")
+            for each in listing.entries
+        ]
+        shared = [each for each in items if each.entry.owner and not each.entry.is_team_folder]
+        people = await self._cloud.people.get_many(each.entry.owner for each in shared)
+        for each in shared:
+            each.owner_name = people[each.entry.owner].label
+        return items, listing.cursor or ""
+
+    async def listing(self, request: WebRequest) -> bytes:
+        """Return some entries of a folder as JSON."""
+        home = self._home(request)
+        query = request.query
+        limit = query.integer("limit", 200, 1, 500)
+        folder = await home.folder(query.text("folder"))
+        shows_hidden(request)  # sets the cookie
+        items, cursor = await self._list(request, home, folder, query.text("cursor", ""), limit)
+        place = await home.places.place(folder.id)
+        return json_response(
+            request,
+            {
+                "folder": folder.id,
+                "is_read_only": not place.can_edit,
+                "denied": place.denied,
+                "crumbs": [
+                    {"name": name, "url": url, "id": each}
+                    for (name, url), each in zip(
+                        breadcrumbs(folder), (ROOT, *(each for each, _ in folder.path)), strict=True
+                    )
+                ],
+                "entries": [each.described() async for each in paced(request.environment, items)],
+                "cursor": cursor,
+            },
+        )
+
+
+def _size_bytes(found: _Page | Entry) -> int:
+    return found.rows.__sizeof__() + 500 * found.folder.depth if isinstance(found, _Page) else 0
+
+
+def _order(request: WebRequest) -> tuple[Order, bool]:
+    """Return by what a folder is to be sorted, and whether in descending order."""
+    orders: dict[str, Order] = {"": "name", "name": "name", "size": "size", "modified": "modified"}
+    order = orders.get(request.query.text("sort", ""))
+    if order is None:
+        raise WebError(400, "Files can be sorted by name, size and modified.")
+    return order, request.query.text("order", "") == "descending"
