@@ -15,9 +15,8 @@ from penncloud.platform.config import Cluster, Imap, Role
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import listen, port_of
-from penncloud.platform.proxy_protocol import ForwardedConnections
+from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import over_tls
-from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import identity, new_incarnation
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
@@ -86,9 +85,8 @@ class ImapNode:
         if role.tls_port:
             await self._listen(role.host, role.tls_port, services["imaps"])
         token = self._environment.entropy(16).hex()
-        forwarded = ForwardedConnections(reactor, token, services, self._environment.proxy_tokens)
-        forwarded = with_tunnels(reactor, self._environment.credentials, forwarded)
-        proxy_port = await self._listen(role.internal_host, role.proxy_port, forwarded)
+        proxy_port = await listen_for_balancers(self._environment, role, token, services)
+        self._listening.append(proxy_port)
         self._table.start()
         self._certificate_updates.start(self._listening)
         self._registration = self._directory.register(
@@ -98,7 +96,7 @@ class ImapNode:
                 role.port,
                 self._environment.pid,
                 proxy_token=token,
-                proxy_port=proxy_port,
+                proxy_port=port_of(proxy_port),
                 data_version=self.cloud.migrations.latest,
             ),
             incarnation=new_incarnation(self._environment),
@@ -106,11 +104,8 @@ class ImapNode:
         )
         self._registration.start()
 
-    async def _listen(self, host: str, port: int, factory: Any) -> int:
-        """Listen on a port, and return it. 0: any free port. Raises ConfigurationError."""
-        listening = await listen(self._environment.reactor, host, port, factory)
-        self._listening.append(listening)
-        return port_of(listening)
+    async def _listen(self, host: str, port: int, factory: Any) -> None:
+        self._listening.append(await listen(self._environment.reactor, host, port, factory))
 
     async def stop(self) -> None:
         """Complete running commands within a time limit, and close all connections."""

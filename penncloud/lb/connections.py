@@ -7,7 +7,7 @@ relies on the checks of the balancer's server: `request` must get a valid method
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from attrs import define
@@ -68,6 +68,7 @@ class _Exchange:
     is_sent: bool
     write: Callable[[bytes], None]
     responding: Deferred[Response]
+    may_upgrade: bool
     head: bytes = b""
     response: Response | None = None
     # Where the body of the response ends. If neither is set, it ends with the connection.
@@ -101,14 +102,15 @@ class FrontendConnection(Protocol):
         self,
         method: bytes,
         target: bytes,
-        headers: Iterable[Header],
+        headers: Sequence[Header],
         length: int | None,
         write: Callable[[bytes], None],
     ) -> Deferred[Response]:
         """Send the head of a request. Fails with ConnectionEnded. Cancelling it closes the connection.
 
         length: of the body, or None if it is unknown. Unless it is 0, call `write_body` and `end_body`.
-        write: gets the body of the response, after the result has fired.
+        write: gets the body of the response, after the result has fired. After status 101, that is all
+        further data.
         """
         self._idle_timeout.stop()
         lines = [b"%b %b HTTP/1.1" % (method, target), *map(b": ".join, headers)]
@@ -118,8 +120,9 @@ class FrontendConnection(Protocol):
             lines.append(b"Content-Length: %d" % length)
         self.transport.write(b"\r\n".join(lines) + b"\r\n\r\n")
         responding: Deferred[Response] = Deferred(self._cancel)
+        may_upgrade = length == 0 and (b"Upgrade", b"websocket") in headers
         self._exchange = _Exchange(
-            method == b"HEAD", length is None, length == 0, write, responding
+            method == b"HEAD", length is None, length == 0, write, responding, may_upgrade
         )
         return responding
 
@@ -186,10 +189,12 @@ class FrontendConnection(Protocol):
             self.close()
             return
         code = int(status[2])
-        if code < 200:
+        if code == 101 and exchange.may_upgrade:
+            pass  # The response ends with the connection.
+        elif code < 200:
             self.dataReceived(rest)
             return
-        if exchange.is_head or code in NO_BODY_CODES:
+        elif exchange.is_head or code in NO_BODY_CODES:
             exchange.remaining_bytes = 0
         elif by_name.get(b"transfer-encoding", b"").lower() == b"chunked":
             exchange.decoder = _ChunkedTransferDecoder(exchange.write, self._response_ended)

@@ -29,6 +29,10 @@ class Frontends(ServerRotation):
             return "The administrator has disabled all web servers."
         return "No web server is running at the moment."
 
+    def is_running(self, frontend_id: str) -> bool:
+        node = self._nodes.get(frontend_id)
+        return node is not None and node.state in ("live", "suspected")
+
     def choose(
         self, assigned_id: str, credentials: bytes = b"", failed: Collection[str] = ()
     ) -> NodeInfo | None:
@@ -46,12 +50,13 @@ class Frontends(ServerRotation):
     def _choose(
         self, assigned_id: str, credentials: bytes, excluded: Collection[str]
     ) -> NodeInfo | None:
-        assigned = self._nodes.get(assigned_id)
-        if assigned and assigned_id not in excluded and assigned.state in ("live", "suspected"):
-            return assigned
+        if assigned_id not in excluded and self.is_running(assigned_id):
+            return self._nodes[assigned_id]
         if not credentials:
             return self.next(excluded)
         candidates = [node for node in self.available if node.id not in excluded]
+        if len(candidates) == 1:
+            return candidates[0]
         return max(
             candidates, key=lambda n: sha256(credentials + n.id.encode()).digest(), default=None
         )

@@ -9,13 +9,16 @@ the balancer sends in `PROXY_TOKEN_HEADER`.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from typing import Final
 
 from attrs import frozen
 from twisted.web.http_headers import Headers
 
+from penncloud.platform.direct_http import Client
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.http_head import Fields
 from penncloud.rpc.registration import BALANCER_HOST_HEADER, PROXY_TOKEN_HEADER
 
 _HOP_BY_HOP: Final = frozenset(
@@ -39,7 +42,6 @@ _REPLACED: Final = frozenset(
         b"x-forwarded-port",
         b"x-forwarded-proto",
         b"x-real-ip",
-        b"x-request-id",
         PROXY_TOKEN_HEADER,
         BALANCER_HOST_HEADER,
         # The balancer sends its own framing and its own "100 Continue".
@@ -53,40 +55,57 @@ _ALWAYS_FORWARDED: Final = frozenset((b"host", b"cookie", b"authorization", b"x-
 Header = tuple[bytes, bytes]
 
 
-@frozen
-class Client:
-    """Client of the balancer: a browser, or another proxy."""
+def forwarded_fields(fields: Fields) -> Fields:
+    """Return the client's headers that a frontend gets."""
+    removed = _removed_with(b",".join(fields.get(b"Connection", ())))
+    forwarded = {name: values for name, values in fields.items() if name.lower() not in removed}
+    if asks_for_websocket(fields):
+        forwarded |= {b"Connection": [b"Upgrade"], b"Upgrade": [b"websocket"]}
+    return forwarded
 
-    address: str
-    is_secure: bool
+
+@lru_cache(8)
+def _removed_with(connection: bytes) -> frozenset[bytes]:
+    return _hop_by_hop([connection]) | _REPLACED
+
+
+def asks_for_websocket(fields: Fields) -> bool:
+    """RFC 6455, 4.1. Upgrades to other protocols are not forwarded: they could carry unchecked requests."""
+    return (
+        b"Upgrade" in fields
+        and _tokens(fields[b"Upgrade"]) == {b"websocket"}
+        and b"upgrade" in _tokens(fields.get(b"Connection", ()))
+    )
+
+
+def original_client(fields: Fields, peer: Client, trusted: TrustedProxies) -> Client:
+    """Return the client that a trusted proxy describes, or else `peer`."""
+    if peer.address not in trusted:
+        return peer
+    addresses = b",".join(fields.get(b"X-Forwarded-For", ())).decode("latin-1").split(",")
+    scheme = fields.get(b"X-Forwarded-Proto")
+    return Client(
+        trusted.client(peer.address, [each.strip() for each in addresses]),
+        scheme[0] == b"https" if scheme else peer.is_secure,
+    )
 
 
 def request_headers(
     headers: Headers, client: Client, trusted: TrustedProxies, request_id: str, proxy_token: str
 ) -> list[Header]:
     """Return the headers of a request for the frontend that has `proxy_token`."""
-    removed = _hop_by_hop(headers.getRawHeaders(b"connection", [])) | _REPLACED
-    forwarded = [
-        (name, value)
-        for name, values in headers.getAllRawHeaders()
-        if name.lower() not in removed
-        for value in values
-    ]
-    address, is_trusted = client.address, client.address in trusted
-    if is_trusted:
-        values = b",".join(headers.getRawHeaders(b"x-forwarded-for", [])).decode("latin-1")
-        address = trusted.client(address, [each.strip() for each in values.split(",")])
-    forwarded.append((b"x-forwarded-for", address.encode()))
-    for name, own_value in (
-        (b"x-forwarded-proto", b"https" if client.is_secure else b"http"),
-        (b"x-forwarded-host", headers.getRawHeaders(b"host", [b""])[0]),
-    ):
-        received = headers.getRawHeaders(name) if is_trusted else None
-        forwarded.append((name, received[0] if received else own_value))
-    forwarded.append((b"x-request-id", request_id.encode("ascii")))
+    received = headers._rawHeaders
+    original = original_client(received, client, trusted)
+    hosts = received.get(b"X-Forwarded-Host") if client.address in trusted else None
+    fields = forwarded_fields(received) | {
+        b"X-Forwarded-For": [original.address.encode()],
+        b"X-Forwarded-Proto": [b"https" if original.is_secure else b"http"],
+        b"X-Forwarded-Host": (hosts or received.get(b"Host", [b""]))[:1],
+        b"X-Request-Id": [request_id.encode("ascii")],
+    }
     if proxy_token:
-        forwarded.append((PROXY_TOKEN_HEADER, proxy_token.encode("ascii")))
-    return forwarded
+        fields[PROXY_TOKEN_HEADER] = [proxy_token.encode("ascii")]
+    return [(name, value) for name, values in fields.items() for value in values]
 
 
 def response_headers(headers: Sequence[Header]) -> list[Header]:
@@ -97,8 +116,12 @@ def response_headers(headers: Sequence[Header]) -> list[Header]:
 
 def _hop_by_hop(connection: Sequence[bytes]) -> frozenset[bytes]:
     """Return the names of the hop-by-hop headers, given the values of the header Connection."""
-    named = {name.strip().lower() for value in connection for name in value.split(b",")}
+    named = _tokens(connection)
     return _HOP_BY_HOP | (named - _ALWAYS_FORWARDED) if named else _HOP_BY_HOP
+
+
+def _tokens(values: Sequence[bytes]) -> set[bytes]:
+    return {each.strip().lower() for value in values for each in value.split(b",")}
 
 
 @frozen
@@ -117,7 +140,7 @@ class TrustedProxies:
                 ) from error
 
     def __contains__(self, address: object) -> bool:
-        if not self.networks or not _is_address(str(address)):
+        if not self.networks or not is_address(str(address)):
             return False
         found = ip_address(str(address))
         return any(found in ip_network(network, strict=False) for network in self.networks)
@@ -130,13 +153,13 @@ class TrustedProxies:
         """
         client = peer
         for address in reversed(forwarded_for):
-            if client not in self or not _is_address(address):
+            if client not in self or not is_address(address):
                 break
             client = address
         return client
 
 
-def _is_address(text: str) -> bool:
+def is_address(text: str) -> bool:
     try:
         ip_address(text)
     except ValueError:

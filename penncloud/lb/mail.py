@@ -6,17 +6,24 @@ closed: mail programs connect again, and get another server.
 TLS ends at the mail servers, so the balancer cannot read what it forwards. It has no timeout for idle
 connections, because programs wait for new mail in them (IMAP IDLE). The mail servers close those that are
 idle for too long.
+
+A server in this process gets the client's connection itself. It still counts for the balancer's limits.
 """
 
 from __future__ import annotations
 
 import socket
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
-from twisted.internet.interfaces import IDelayedCall, IHalfCloseableProtocol, IListeningPort
+from twisted.internet.interfaces import (
+    IDelayedCall,
+    IHalfCloseableProtocol,
+    IListeningPort,
+    IProtocolFactory,
+)
 from twisted.internet.protocol import Protocol, ServerFactory, connectionDone
 from twisted.logger import Logger
 from twisted.protocols.policies import ProtocolWrapper
@@ -28,7 +35,7 @@ from penncloud.platform.config import Lb
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.listening import listen
-from penncloud.platform.proxy_protocol import ProxyHeader
+from penncloud.platform.proxy_protocol import ForwardedConnections, ProxyHeader
 from penncloud.platform.rejection_log import RejectionLog
 from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
@@ -105,8 +112,8 @@ class MailBalancer:
         self._clients.discard(client)
         self.connections.remove(client)
 
-    async def connect(self, service: str, client: _Client) -> _Server | None:
-        """Connect a client to a server. Return None if no server accepts the connection."""
+    async def connect(self, service: str, client: _Client) -> Protocol | None:
+        """Return the connection to a server, or the protocol of one in this process, or None if all fail."""
         rotation = self._rotations[_ROLES[service]]
         source, destination = client.transport.getPeer(), client.transport.getHost()
         header = ProxyHeader(
@@ -114,6 +121,8 @@ class MailBalancer:
         )
         failed: list[str] = []
         while node := rotation.next([*failed, *rotation.backing_off()]) or rotation.next(failed):
+            if factory := self._local_factory(node, service):
+                return cast(Protocol | None, factory.buildProtocol(source))
             endpoint = endpoint_of(self.environment, self._machine, node, node.proxy_port)
             try:
                 server = await connect(endpoint, lambda: _Server(client))
@@ -129,6 +138,13 @@ class MailBalancer:
             return server
         self._rejections.warn(source.host, f"no server for {service} is available")
         return None
+
+    def _local_factory(self, node: NodeInfo, service: str) -> IProtocolFactory | None:
+        servers = self.environment.local_servers
+        if servers is None:
+            return None
+        server = servers.find(f"{node.host}:{node.proxy_port}", ForwardedConnections)
+        return None if server is None else server.services.get(service)
 
 
 class _ClientFactory(ServerFactory):
@@ -176,6 +192,7 @@ class _Client(_Side):
         self._balancer = balancer
         self._service = service
         self._server: _Server | None = None
+        self._local: Any = None  # in place of `_server`
         self._connecting: Deferred[None] | None = None
 
     def connectionMade(self) -> None:
@@ -190,6 +207,11 @@ class _Client(_Side):
         if server is None:
             self.transport.abortConnection()
             return
+        if not isinstance(server, _Server):
+            self._local = server
+            self.transport.resumeProducing()
+            server.makeConnection(self.transport)
+            return
         self._server = server
         self.transport.registerProducer(server.transport, True)
         server.transport.registerProducer(self.transport, True)
@@ -201,15 +223,20 @@ class _Client(_Side):
             self.transport.abortConnection()
 
     def dataReceived(self, data: bytes) -> None:
-        assert self._server is not None
-        self._server.transport.write(data)
+        if self._local is not None:
+            self._local.dataReceived(data)
+        elif self._server is not None:
+            self._server.transport.write(data)
         # If there are too many connections, those without a command for the longest time are closed.
         self._balancer.connections.set_silent(self, True)
 
     def readConnectionLost(self) -> None:
         """The client sends nothing more, but may still wait for responses."""
-        assert self._server is not None
-        if self._server.is_tunnel:
+        if IHalfCloseableProtocol.providedBy(self._local):
+            self._local.readConnectionLost()
+        elif self._server is None:
+            self.close()
+        elif self._server.is_tunnel:
             # The end of TLS closes one direction only (RFC 8446, 6.1).
             self._server.close()
         else:
@@ -222,7 +249,9 @@ class _Client(_Side):
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         super().connectionLost(reason)
         self._balancer.remove(self)
-        if self._server is not None:
+        if self._local is not None:
+            self._local.connectionLost(reason)
+        elif self._server is not None:
             self._server.close()
         elif self._connecting is not None:
             self._connecting.cancel()

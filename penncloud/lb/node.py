@@ -9,11 +9,13 @@ from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 
 from penncloud.lb.certificate import CertificateClient
+from penncloud.lb.connections import FrontendConnections
 from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import TrustedProxies
 from penncloud.lb.mail import MailBalancer
-from penncloud.lb.proxy import ProxySite
-from penncloud.lb.site import https_redirect_site, redirecting_site
+from penncloud.lb.proxy import Proxy
+from penncloud.lb.proxy_site import ProxySite
+from penncloud.lb.site import Balancer, https_redirect_site, redirecting_site
 from penncloud.platform.config import Cluster, Lb, Role
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
@@ -54,15 +56,15 @@ class LbNode:
         )
         self._site: ClientSite
         if role.mode == "proxy":
-            self._site = ProxySite(
+            proxy = Proxy(
                 environment,
+                role.public_host,
+                Balancer(self._frontends, registry, redirects=False),
                 self._frontends,
-                registry,
                 TrustedProxies(role.trusted_proxies),
-                self._connections,
-                host=role.public_host,
-                machine=cluster.machine,
+                FrontendConnections(environment, cluster.machine),
             )
+            self._site = ProxySite(proxy, self._connections)
         else:
             self._site = redirecting_site(
                 self._frontends, registry, environment.reactor, self._connections
@@ -123,6 +125,8 @@ class LbNode:
     def _update(self, nodes: Sequence[NodeInfo]) -> None:
         self._frontends.update(nodes)
         self._mail.update(nodes)
+        if isinstance(self._site, ProxySite):
+            self._site.proxy.close_stale_websockets()
 
     def _https_address(self) -> NodeInfo:
         role, pid = self._role, self._environment.pid
@@ -140,7 +144,7 @@ class LbNode:
                 await maybeDeferred(listening.stopListening)
         await self._mail.stop()
         if isinstance(self._site, ProxySite):
-            await self._site.connections_to_frontends.close()
+            await self._site.proxy.close()
         await self._directory.stop()
 
 

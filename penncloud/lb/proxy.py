@@ -11,15 +11,14 @@ whole.
 
 from __future__ import annotations
 
-from typing import Any, Final, cast
+from collections.abc import Collection
+from typing import Any, Final
 
-from attrs import frozen
-from prometheus_client import CollectorRegistry
+from attrs import field, frozen
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.interfaces import IDelayedCall, IPushProducer
 from twisted.logger import Logger
 from twisted.python.failure import Failure
-from twisted.web.server import Request
 from zope.interface import implementer
 
 from penncloud.lb.connections import (
@@ -29,14 +28,20 @@ from penncloud.lb.connections import (
     Response,
 )
 from penncloud.lb.frontends import Frontends
-from penncloud.lb.headers import Client, TrustedProxies, request_headers, response_headers
-from penncloud.lb.site import HSTS, BadRequest, Balancer, DiscardedBody, origin_form, requested_host
+from penncloud.lb.headers import TrustedProxies, request_headers, response_headers
+from penncloud.lb.site import (
+    HSTS,
+    Balancer,
+    BodilessRequest,
+)
+from penncloud.lb.websocket import WebSocketRelay
 from penncloud.platform import tracing
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.direct_http import Client
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.flow_control import use_large_buffers
-from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
+from penncloud.platform.http_head import Head
+from penncloud.platform.http_server import ClientChannel
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.store.client.directory import NodeInfo
 
@@ -51,8 +56,6 @@ _SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND", b"RE
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024
 _MAX_DISCARD_S: Final = 5.0
-# Connections get large buffers only after so many bytes of one request, to save memory.
-_LARGE_TRANSFER_BYTES: Final = 16 * 1024 * 1024
 
 
 class NoResponse(PennCloudError):
@@ -62,6 +65,13 @@ class NoResponse(PennCloudError):
         super().__init__(reason)
         self.can_retry = can_retry
         self.status = status
+
+
+class ResponseTimedOut(NoResponse):
+    def __init__(self) -> None:
+        super().__init__(
+            f"no response within {RESPONSE_TIMEOUT_S:g} s", can_retry=False, status=504
+        )
 
 
 @implementer(IPushProducer)
@@ -137,18 +147,67 @@ class _ResponseFlow:
         """Do nothing: the request cancels its forwarding when the client is gone."""
 
 
-class ProxyRequest(Request):
-    """Request of a client. It is forwarded as soon as its headers have arrived."""
+@frozen
+class Proxy:
+    """What the requests of the balancer at `host` share."""
+
+    environment: Environment
+    host: str
+    balancer: Balancer
+    frontends: Frontends
+    trusted_proxies: TrustedProxies
+    connections: FrontendConnections
+    # The id of the frontend of each WebSocket.
+    websockets: dict[ClientChannel, str] = field(factory=dict)
+
+    def close_stale_websockets(self) -> None:
+        """Close those to dead frontends, whose clients would wait for news that never come."""
+        for channel, frontend_id in list(self.websockets.items()):
+            if not self.frontends.is_running(frontend_id):
+                channel.forceAbortClient()
+
+    async def close(self) -> None:
+        for channel in list(self.websockets):
+            channel.forceAbortClient()
+        await self.connections.close()
+
+    def choose(self, head: Head, failed: Collection[str] = ()) -> NodeInfo | None:
+        return self.frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)
+
+
+def _assigned_id(head: Head) -> str:
+    return head.cookies().get(FRONTEND_COOKIE.encode(), b"").decode("ascii", "replace")
+
+
+def frontend_cookie(head: Head, frontend: NodeInfo, *, is_secure: bool) -> bytes:
+    """Return the cookie that assigns a client to its frontend, or b"" if the client has it."""
+    if frontend.id == _assigned_id(head):
+        return b""
+    cookie = f"{FRONTEND_COOKIE}={frontend.id}; Path=/; HttpOnly; SameSite=Lax"
+    return (f"{cookie}; Secure" if is_secure else cookie).encode()
+
+
+def is_repeatable(head: Head) -> bool:
+    return head.method in _SAFE_METHODS and head.length == 0
+
+
+class ProxyRequest(BodilessRequest):
+    """Request that is sent to `frontend` at once. Without a frontend, `Balancer` answers it."""
 
     log = Logger()
 
-    channel: ClientChannel
-    site: ProxySite
-
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self.site = cast(Any, self.channel).site
-        self._request_id = ""
+    def __init__(
+        self, channel: ClientChannel, head: Head, proxy: Proxy, frontend: NodeInfo | None
+    ) -> None:
+        super().__init__(channel, head)
+        self._proxy = proxy
+        self._frontend = frontend
+        self._failed: list[str] = []
+        self._error_status = 502
+        self._request_id = tracing.received_or_new_id(
+            head.first(b"X-Request-Id"), proxy.environment.entropy
+        )
+        self._relay: WebSocketRelay | None = None
         self._body: RequestBody | None = None
         self._forwarding: Deferred[None] | None = None
         self._is_received = False
@@ -158,29 +217,21 @@ class ProxyRequest(Request):
         self._discarded_bytes = 0
         self._discard_deadline: IDelayedCall | None = None
 
-    # Called by the channel: gotLength, then handleContentChunk for each part, then requestReceived.
+    def head_received(self) -> None:
+        super().head_received()
+        if self._frontend is not None:
+            if self.head.length != 0:
+                self._body = RequestBody(self, self.head.length)
+            self._start()
 
-    def gotLength(self, length: int | None) -> None:
-        self.content = DiscardedBody()
-        channel: Any = self.channel
-        self.method, self.uri = channel._command, channel._path
-        self.clientproto = channel._version
-        self.path = self.uri.partition(b"?")[0]
-        try:
-            requested_host(self)
-            self.uri = origin_form(self.uri)
-        except BadRequest:
-            return  # `Balancer` answers it.
-        if self.path == b"/healthz" or not self.site.frontends.available:
-            return
-        received_id = self.requestHeaders.getRawHeaders("x-request-id", [""])[0]
-        is_valid = tracing.is_id(received_id)
-        self._request_id = (
-            received_id if is_valid else tracing.new_id(self.site.environment.entropy)
-        )
-        if length != 0:
-            self._body = RequestBody(self, length)
-        self._is_received = length == 0
+    def take_over(self, error: NoResponse) -> None:
+        """Go on with a request that its frontend, which is in this process, has not answered."""
+        self.channel.replace_request(self)
+        self._is_received = self.channel.has_whole_request
+        self._choose_another(error)
+        self._start()
+
+    def _start(self) -> None:
         self._forwarding = Deferred.fromCoroutine(self._forward())
         self._forwarding.addErrback(self._forwarding_failed)
 
@@ -207,6 +258,7 @@ class ProxyRequest(Request):
 
     def connectionLost(self, reason: Any) -> None:
         self._cancel_discard_deadline()
+        self._proxy.websockets.pop(self.channel, None)
         super().connectionLost(reason)
         if self._forwarding is not None:
             self._forwarding.cancel()
@@ -214,45 +266,43 @@ class ProxyRequest(Request):
     # Forwarding
 
     async def _forward(self) -> None:
-        frontends = self.site.frontends
-        assigned_id = (self.getCookie(FRONTEND_COOKIE.encode()) or b"").decode("ascii", "replace")
-        credentials = self.requestHeaders.getRawHeaders(b"authorization", [b""])[0]
-        failed: list[str] = []
-        status = 503
-        while len(failed) < MAX_ATTEMPTS:
-            frontend = frontends.choose(assigned_id, credentials, failed)
-            if frontend is None:
-                break
-            if failed:
-                self.site.balancer.count("retried")
+        while frontend := self._frontend:
             try:
                 response = await self._send_to(frontend)
             except NoResponse as error:
-                frontends.record_failure(frontend)
-                with tracing.context(self._request_id):
-                    self.log.warn("{id}: {error}", id=frontend.id, error=str(error))
-                failed.append(frontend.id)
-                status = error.status
-                if not error.can_retry:
-                    break
+                self._choose_another(error)
                 continue
-            frontends.record_success(frontend)
-            if frontend.id != assigned_id:
-                response.headers.append((b"set-cookie", self._frontend_cookie(frontend.id)))
-            await self._send_response(frontend, response)
+            self._proxy.frontends.record_success(frontend)
+            if response.code == 101:
+                self._proxy.websockets[self.channel] = frontend.id
+                await self._relay_websocket(response)
+            else:
+                await self._send_response(frontend, response)
             return
-        self.site.balancer.count("unavailable" if status == 503 else "bad_gateway")
+        self._proxy.balancer.count("bad_gateway")
         self._close_unless_received()
-        self.write(self.site.balancer.no_response_page(self, status))
+        self.write(self._proxy.balancer.no_response_page(self, self._error_status))
         self._finish_response()
+
+    def _choose_another(self, error: NoResponse) -> None:
+        """Record the failure of the frontend, and choose another one if the request can be sent again."""
+        failed, self._frontend = self._frontend, None
+        assert failed is not None
+        self._proxy.frontends.record_failure(failed)
+        with tracing.context(self._request_id):
+            self.log.warn("{id}: {error}", id=failed.id, error=str(error))
+        self._failed.append(failed.id)
+        self._error_status = error.status
+        if error.can_retry and len(self._failed) < MAX_ATTEMPTS:
+            self._frontend = self._proxy.choose(self.head, self._failed)
+        if self._frontend is not None:
+            self._proxy.balancer.count("retried")
 
     async def _send_to(self, frontend: NodeInfo) -> Response:
         """Send the request to a frontend and return the headers of its response. Raises NoResponse."""
-        can_repeat = self.method in _SAFE_METHODS and self._body is None
+        can_repeat = is_repeatable(self.head)
         try:
-            connection = await self.site.connections_to_frontends.connect(
-                frontend, can_repeat=can_repeat
-            )
+            connection = await self._proxy.connections.connect(frontend, can_repeat=can_repeat)
         except CancelledError:
             raise
         except Exception as error:  # Endpoints fail in many ways, all before anything was sent.
@@ -260,19 +310,19 @@ class ProxyRequest(Request):
         self._frontend_transport = connection.transport
         headers = request_headers(
             self.requestHeaders,
-            Client(str(getattr(self.getClientAddress(), "host", "")), bool(self.isSecure())),
-            self.site.trusted_proxies,
+            Client(self.channel.address, self.channel.isSecure()),
+            self._proxy.trusted_proxies,
             self._request_id,
             frontend.proxy_token,
         )
-        if frontend.host != self.site.host:
-            headers.append((BALANCER_HOST_HEADER, self.site.host.encode()))
+        if frontend.host != self._proxy.host:
+            headers.append((BALANCER_HOST_HEADER, self._proxy.host.encode()))
         body = self._body
         length = 0 if body is None else body.length
         responding = connection.request(self.method, self.uri, headers, length, self._write_body)
         if body is not None:
             body.send_to(connection)
-        timeout = _ResponseTimeout(self.site.environment.reactor, responding, body)
+        timeout = _ResponseTimeout(self._proxy.environment.reactor, responding, body)
         try:
             return await responding
         except ConnectionEnded as error:
@@ -280,25 +330,35 @@ class ProxyRequest(Request):
         except CancelledError as error:
             if not timeout.has_expired:
                 raise
-            raise NoResponse(
-                f"no response within {RESPONSE_TIMEOUT_S:g} s", can_retry=False, status=504
-            ) from error
+            raise ResponseTimedOut from error
         finally:
             timeout.cancel()
 
-    def _frontend_cookie(self, frontend_id: str) -> bytes:
-        cookie = f"{FRONTEND_COOKIE}={frontend_id}; Path=/; HttpOnly; SameSite=Lax"
-        return (f"{cookie}; Secure" if self.isSecure() else cookie).encode()
-
     def _write_body(self, data: bytes) -> None:
-        self.adjust_buffers(len(data))
-        self.write(data)
+        if self._relay is not None:
+            self._relay.send_to_client(data)
+        else:
+            self.adjust_buffers(len(data))
+            self.write(data)
+
+    async def _relay_websocket(self, response: Response) -> None:
+        self._proxy.balancer.count("proxied")
+        self._relay = relay = WebSocketRelay(
+            self._proxy.environment.reactor, self._frontend_transport
+        )
+        self.channel.upgrade(relay)
+        lines = [b"HTTP/1.1 101 " + response.phrase, *map(b": ".join, response.headers)]
+        relay.send_to_client(b"\r\n".join(lines) + b"\r\n\r\n")
+        await response.is_whole
+        relay.close()
 
     async def _send_response(self, frontend: NodeInfo, response: Response) -> None:
         """Send headers and body of a frontend's response to the client."""
         self.setResponseCode(response.code, response.phrase)
         for name, value in response_headers(response.headers):
             self.responseHeaders.addRawHeader(name, value)
+        if cookie := frontend_cookie(self.head, frontend, is_secure=self.isSecure()):
+            self.responseHeaders.addRawHeader(b"set-cookie", cookie)
         if self.isSecure() and not self.responseHeaders.hasHeader(b"strict-transport-security"):
             self.responseHeaders.setRawHeaders(b"strict-transport-security", [HSTS])
         self._close_unless_received()
@@ -306,19 +366,18 @@ class ProxyRequest(Request):
         self.write(b"")
         is_whole = await response.is_whole
         if is_whole:
-            self.site.balancer.count("proxied")
+            self._proxy.balancer.count("proxied")
             self.unregisterProducer()
             self._finish_response()
         else:
-            self.site.balancer.count("broken")
+            self._proxy.balancer.count("broken")
             self.log.warn("{id}: connection lost within a response", id=frontend.id)
             self._abort()
 
     def _close_unless_received(self) -> None:
         """Close the connection after this response if the client is still sending the request."""
-        if not self._is_received:
-            cast(Any, self.channel).persistent = 0
-            self.responseHeaders.setRawHeaders(b"connection", [b"close"])
+        if not self._is_received and self.head.length != 0:
+            self.channel.persistent = False
 
     def _finish_response(self) -> None:
         if self._is_received:
@@ -327,7 +386,7 @@ class ProxyRequest(Request):
         self._is_finish_pending = True
         if self._body is not None:
             self._body.stopProducing()
-        self._discard_deadline = self.site.environment.reactor.callLater(
+        self._discard_deadline = self._proxy.environment.reactor.callLater(
             _MAX_DISCARD_S, self._abort
         )
 
@@ -347,10 +406,9 @@ class ProxyRequest(Request):
         self._discard_deadline = None
 
     def adjust_buffers(self, size_bytes: int) -> None:
-        """Count forwarded bytes, and enlarge the buffers of both connections for a large transfer."""
+        """Count forwarded bytes, and enlarge the buffers towards the frontend for a large transfer."""
         before, self._forwarded_bytes = self._forwarded_bytes, self._forwarded_bytes + size_bytes
-        if before < _LARGE_TRANSFER_BYTES <= self._forwarded_bytes and self.channel is not None:
-            use_large_buffers(self.channel.transport)
+        if before < LARGE_TRANSFER_BYTES <= self._forwarded_bytes:
             use_large_buffers(self._frontend_transport)
 
     def pause_client(self) -> None:
@@ -396,31 +454,3 @@ class _ResponseTimeout:
             self._responding.cancel()
         else:
             self._start()
-
-
-class ProxySite(ClientSite):
-    """Site that forwards all requests to `frontends`. The balancer is at `host`, on `machine`."""
-
-    def __init__(
-        self,
-        environment: Environment,
-        frontends: Frontends,
-        registry: CollectorRegistry,
-        trusted_proxies: TrustedProxies,
-        connections: ConnectionTable[ClientChannel],
-        *,
-        host: str,
-        machine: str,
-    ) -> None:
-        self.host = host
-        self.balancer = Balancer(frontends, registry, redirects=False)
-        super().__init__(
-            self.balancer,
-            requestFactory=ProxyRequest,
-            reactor=environment.reactor,
-            connections=connections,
-        )
-        self.environment = environment
-        self.frontends = frontends
-        self.trusted_proxies = trusted_proxies
-        self.connections_to_frontends = FrontendConnections(environment, machine)

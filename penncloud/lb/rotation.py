@@ -81,14 +81,15 @@ class ServerRotation:
 
     def backing_off(self) -> list[str]:
         """Return the ids of servers that have failed recently. Use them only if there is no other."""
-        return [node_id for node_id in self._nodes if self._is_backing_off(node_id)]
+        return [
+            each for each in self._backoffs if each in self._nodes and self._is_backing_off(each)
+        ]
 
     def _is_backing_off(self, node_id: str) -> bool:
-        backoff = self._backoffs.get(node_id)
+        backoff = self._backoffs[node_id]
         return (
-            backoff is not None
             # A restarted server has a new incarnation.
-            and backoff.incarnation == self._nodes[node_id].incarnation
+            backoff.incarnation == self._nodes[node_id].incarnation
             and self._clock.seconds() < backoff.until
         )
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -22,7 +23,8 @@ from penncloud.lb.frontends import Frontends
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.platform.http_head import Head
+from penncloud.platform.http_server import ClientChannel, ClientRequest, ClientSite
 from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.store.client.directory import NodeInfo
 
@@ -59,13 +61,13 @@ class BadRequest(PennCloudError):
     """The request is not valid HTTP."""
 
 
-def requested_host(request: Request) -> str:
+def requested_host(head: Head) -> str:
     """Return the name in the Host header in lower case, without port; "" if an HTTP/1.0 client sent none.
 
     Raises BadRequest if there are several, none in HTTP/1.1, or an invalid one (RFC 9112, 3.2).
     """
-    hosts = request.requestHeaders.getRawHeaders(b"host", [])
-    if not hosts and request.clientproto != b"HTTP/1.1":
+    hosts = head.fields.get(b"Host", [])
+    if not hosts and head.version != b"HTTP/1.1":
         return ""
     if len(hosts) != 1:
         raise BadRequest("exactly one Host header is required")
@@ -82,14 +84,12 @@ def origin_form(target: bytes) -> bytes:
     """
     if not _TARGET.fullmatch(target):
         raise BadRequest("the address contains characters that must be percent-encoded")
-    absolute = re.match(rb"https?://[^/?]*", target, re.IGNORECASE)
-    if absolute:
-        target = target[absolute.end() :]
-        if not target.startswith(b"/"):
-            target = b"/" + target
-    if not target.startswith(b"/"):
+    if target.startswith(b"/"):
+        return target
+    absolute = re.match(rb"https?://[^/?]*/?", target, re.IGNORECASE)
+    if absolute is None:
         raise BadRequest("the address must begin with /")
-    return target
+    return b"/" + target[absolute.end() :]
 
 
 def url_at(server: NodeInfo, requested: str, target: bytes) -> bytes:
@@ -102,7 +102,7 @@ def url_at(server: NodeInfo, requested: str, target: bytes) -> bytes:
     return f"{server.scheme}://{host}:{server.port}".encode("ascii") + target
 
 
-class DiscardedBody:
+class _DiscardedBody:
     """Replaces the file in which Twisted would store a request's body."""
 
     def write(self, data: bytes) -> int:
@@ -121,11 +121,11 @@ class DiscardedBody:
         pass
 
 
-class _BodilessRequest(Request):
+class BodilessRequest(ClientRequest):
     """Request whose body is discarded: after a redirect the frontend gets it."""
 
     def gotLength(self, length: int | None) -> None:
-        self.content = DiscardedBody()
+        self.content = _DiscardedBody()
 
 
 class Balancer(Resource):
@@ -142,18 +142,19 @@ class Balancer(Resource):
         super().__init__()
         self._frontends = frontends
         self._redirects = redirects
-        self._responses = Counter(
+        responses = Counter(
             "penncloud_lb_answers", "Responses, by outcome.", ["outcome"], registry=registry
         )
+        self._responses = cache(responses.labels)
         Gauge(
             "penncloud_lb_frontends", "Frontends that get new clients.", registry=registry
         ).set_function(lambda: len(frontends.available))
 
     def render(self, request: IRequest) -> bytes:
-        assert isinstance(request, Request)
+        assert isinstance(request, ClientRequest)
         _set_common_headers(request)
         try:
-            host = requested_host(request)
+            host = requested_host(request.head)
             if request.path == b"/healthz":
                 self.count("health")
                 request.setHeader(b"content-type", b"text/plain; charset=utf-8")
@@ -173,16 +174,13 @@ class Balancer(Resource):
         return _redirect(request, 307, url_at(frontend, host, target))
 
     def count(self, outcome: str) -> None:
-        self._responses.labels(outcome).inc()
+        self._responses(outcome).inc()
 
     def no_response_page(self, request: Request, status: int) -> bytes:
         """Return the page for a request that no frontend has answered."""
         _set_common_headers(request)
         request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
-        if status == 503:
-            text = self._frontends.unavailable_reason()
-        else:
-            text = "The web server did not respond. It may or may not have completed your request."
+        text = "The web server did not respond. It may or may not have completed your request."
         page = _page(request, status, "PennCloud is not available", text)
         request.setHeader(b"content-length", b"%d" % len(page))
         return page
@@ -199,9 +197,9 @@ class _HttpsRedirect(Resource):
         self._names = names
 
     def render(self, request: IRequest) -> bytes:
-        assert isinstance(request, Request)
+        assert isinstance(request, ClientRequest)
         try:
-            host, target = requested_host(request), origin_form(request.uri)
+            host, target = requested_host(request.head), origin_form(request.uri)
         except BadRequest as error:
             return _page(request, 400, "Bad request", f"{error}.")
         balancer = self._balancer()
@@ -237,7 +235,7 @@ def _bodiless_site(
     root: Resource, reactor: Any, connections: ConnectionTable[ClientChannel]
 ) -> ClientSite:
     return ClientSite(
-        root, requestFactory=_BodilessRequest, reactor=reactor, connections=connections
+        root, requestFactory=BodilessRequest, reactor=reactor, connections=connections
     )
 
 

@@ -10,6 +10,8 @@ from twisted.protocols.policies import ProtocolWrapper
 from zope.interface import implementer
 
 LARGE_BUFFER_BYTES: Final = 512 * 1024
+# Connections of clients get large buffers only after so many bytes of one request, to save memory.
+LARGE_TRANSFER_BYTES: Final = 16 * 1024 * 1024
 
 
 def use_large_buffers(transport: Any) -> None:

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from twisted.internet.interfaces import IDelayedCall
+from twisted.internet.interfaces import IDelayedCall, ISSLTransport
 from twisted.internet.protocol import connectionDone
 from twisted.python.failure import Failure
-from twisted.web.http import HTTPChannel, Request
+from twisted.web.http import HTTPChannel, _ChunkedTransferDecoder, _IdentityTransferDecoder
 from twisted.web.http_headers import Headers
-from twisted.web.server import Site
+from twisted.web.server import Request, Site
 
 from penncloud.platform.connection_table import ConnectionTable
-from penncloud.platform.flow_control import use_large_buffers
+from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
+from penncloud.platform.http_head import Fields, Head, HeadParser, InvalidHead
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 
 # Seconds without a byte from the client after which a connection is closed.
@@ -24,104 +25,221 @@ _HEADERS_S: Final = 20.0
 # because the system's buffers accept more data only after the client has received about a megabyte.
 _SEND_S: Final = 300.0
 _SEND_BYTES_PER_S: Final = 2048
-# Digits of a Content-Length: more than any limit on a body needs, and less than int() refuses.
-_LENGTH_DIGITS: Final = 18
+# After so many pipelined requests that were answered at once, other clients have their turn.
+_REQUESTS_IN_A_ROW: Final = 4
+CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
+
+
+class ClientRequest(Request):
+    """Request whose head has arrived.
+
+    The channel calls `head_received`, `body_awaited` if a part of the body is missing, `handleContentChunk`
+    for each part, and `requestReceived`.
+    """
+
+    channel: ClientChannel
+    # Whether the connection has changed to another protocol.
+    is_upgraded = False
+
+    def __init__(self, channel: ClientChannel, head: Head) -> None:
+        super().__init__(channel)
+        self.head = head
+        self.method, self.uri, self.clientproto = head.method, head.target, head.version
+        self.path = head.target.partition(b"?")[0]
+        self.requestHeaders._rawHeaders = head.fields
+        self.received_cookies = head.cookies()
+
+    def head_received(self) -> None:
+        self.gotLength(self.head.length)
+        if self.head.expects_continue:
+            self.channel.write(CONTINUE)
+
+    def body_awaited(self) -> None:
+        pass
+
+    def write(self, data: bytes) -> None:
+        if self.chunked and data and not (self.finished or self._disconnected):
+            # Twisted would hand over four pieces, which is much of the cost of an event in a stream.
+            self.sentLength += len(data)
+            self.channel.write(b"%x\r\n%b\r\n" % (len(data), data))
+        else:
+            super().write(data)
+
+    def response_begins(self, fields: Fields) -> None:
+        """Complete the headers of the response, which are about to be sent."""
+
+    def response_ended(self) -> None:
+        """Called when the whole response has been written, or the connection was upgraded."""
 
 
 class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
-    """Connection of one client to a `ClientSite`.
-
-    Refuses requests whose end is ambiguous. Twisted would accept some of them, and a proxy that
-    reads them differently could be made to take part of a body for the next request (RFC 9112,
-    11.2).
-    """
+    """Connection of one client to a `ClientSite`. It has at most one request at a time."""
 
     site: ClientSite
     transport: Any
-    # Twisted sends a bare 400 for more than this; forms and cookies of ours are far smaller.
-    totalHeadersSize = 32 * 1024
-    maxHeaders = 100
+    _networkProducer: Any
+    requests: list[ClientRequest]
     # Headers of the answers to requests that cannot be parsed.
     error_headers: Sequence[tuple[bytes, bytes]] = ()
     _send_deadline: IDelayedCall | None = None
     _abort: IDelayedCall | None = None
     # What waits to be sent, at most.
     _unsent_bytes = 0
-    _has_request_line = False
+    # In the bodies of the present request and its response.
+    _transferred_bytes = 0
+    _headers_timeout: Timeout | None = None
+    _next_turn: IDelayedCall | None = None
+    # The protocol that has replaced HTTP.
+    _successor: Any = None
     _is_client_paused = False
     _is_closing = False
     _is_balancer = False
 
     def connectionMade(self) -> None:
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
-        self._headers_timeout = Timeout(self.site.reactor, self.forceAbortClient)
+        self._parser = HeadParser()
         super().connectionMade()
         # Twisted would find these out again for each request.
-        self._host, self._is_secure = super().getHost(), super().isSecure()
-        address = str(getattr(self.transport.getPeer(), "host", ""))
-        surplus = self.site.connections.add(self, address)
+        self._host, self._peer = self.transport.getHost(), self.transport.getPeer()
+        self._is_secure: bool = ISSLTransport.providedBy(self.transport)
+        self.address = str(getattr(self._peer, "host", ""))
+        surplus = self.site.connections.add(self, self.address)
         if surplus is not None:
             surplus.transport.abortConnection()
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.site.connections.remove(self)
         self.idle_timeout.close()
-        self._headers_timeout.close()
+        self._stop_headers_timeout()
         self._stop_send_deadline()
-        if self._abort is not None and self._abort.active():
-            self._abort.cancel()
+        for timer in (self._abort, self._next_turn):
+            if timer is not None and timer.active():
+                timer.cancel()
         super().connectionLost(reason)
+        if self._successor is not None:
+            self._successor.connectionLost(reason)
 
     def getHost(self) -> Any:
         return self._host
 
+    def getPeer(self) -> Any:
+        return self._peer
+
     def isSecure(self) -> bool:
-        return bool(self._is_secure)
+        return self._is_secure
+
+    @property
+    def has_whole_request(self) -> bool:
+        return bool(self._handlingRequest)
+
+    @property
+    def is_upgraded(self) -> bool:
+        return self._successor is not None
 
     def dataReceived(self, data: bytes) -> None:
-        if self.line_mode and not self.requests:
-            self._start_deadline()
-        super().dataReceived(data)
+        if self._is_closing:
+            return
+        self._buffer += data
+        # A request that ends at once hands back the data behind it.
+        if self._busyReceiving or self._next_turn is not None:
+            return
+        self.resetTimeout()
+        self._busyReceiving = True
+        try:
+            self._read_buffer()
+        except InvalidHead as error:
+            self.refuse(error.status)
+        finally:
+            self._busyReceiving = False
         self._update_silence()
 
-    def lineReceived(self, line: bytes) -> None:
-        self._start_deadline()
-        if self._has_request_line and line.startswith((b" ", b"\t")):
-            # A header continued on the next line: obsolete (RFC 9112, 5.2).
-            self.refuse(b"400 Bad Request")
+    def _read_buffer(self) -> None:
+        requests = 0
+        while self._buffer and not self._is_closing:
+            if self._successor is not None:
+                self._successor.dataReceived(self.clearLineBuffer())
+            elif not self.line_mode:
+                self.rawDataReceived(self.clearLineBuffer())
+            elif requests == _REQUESTS_IN_A_ROW:
+                self._wait_for_turn()
+                return
+            else:
+                head, self._buffer = self._parser.parse(self._buffer)
+                if head is None:
+                    self._start_headers_timeout()
+                    return
+                requests += 1
+                self._begin_request(head)
+
+    def _wait_for_turn(self) -> None:
+        self._networkProducer.pauseProducing()
+        self._next_turn = self.callLater(0, self._take_turn)
+
+    def _take_turn(self) -> None:
+        self._next_turn = None
+        if not self._waitingForTransport:
+            self._networkProducer.resumeProducing()
+        self.dataReceived(b"")
+
+    def _begin_request(self, head: Head) -> None:
+        self._stop_headers_timeout()
+        self._transferred_bytes = 0
+        self._command, self._path, self._version = head.method, head.target, head.version
+        is_last = b"close" in head.first(b"Connection").lower().split(b" ")
+        self.persistent = head.version == b"HTTP/1.1" and not is_last
+        request = self.site.create_request(self, head)
+        self.requests.append(request)
+        request.head_received()
+        if head.length == 0:
+            self.allContentReceived()
             return
-        super().lineReceived(line)
-        self._has_request_line = bool(self.line_mode and (self._has_request_line or line))
-
-    def headerReceived(self, line: bytes) -> bool:
-        name, _, value = line.partition(b":")
-        if not self._is_framing_valid(name.lower(), value.strip(b" \t")):
-            self.refuse(b"400 Bad Request")
-            return False
-        return bool(super().headerReceived(line))
-
-    def _is_framing_valid(self, name: bytes, value: bytes) -> bool:
-        if name == b"transfer-encoding":
-            return value.lower() == b"chunked" and self._version == b"HTTP/1.1"
-        return name != b"content-length" or len(value) <= _LENGTH_DIGITS
-
-    def allHeadersReceived(self) -> None:
-        self.headers_complete()
-        super().allHeadersReceived()
-
-    def headers_complete(self) -> None:
-        """Stop the timeout of the headers. Subclasses call this if they replace `allHeadersReceived`."""
-        self._headers_timeout.stop()
-        self._has_request_line = False
-
-    def lineLengthExceeded(self, line: bytes) -> None:
-        # Without an answer a person would see a broken connection and try again.
-        if self._has_request_line:
-            self.refuse(b"431 Request Header Fields Too Large")
+        self.setRawMode()
+        callbacks = self._body_received, self._finishRequestBody
+        if head.length is None:
+            self._transferDecoder = _ChunkedTransferDecoder(*callbacks)
         else:
-            self.refuse(b"414 URI Too Long")
+            self._transferDecoder = _IdentityTransferDecoder(head.length, *callbacks)
+        if head.length is None or head.length > len(self._buffer):
+            request.body_awaited()
 
-    def requestDone(self, request: Request) -> None:
+    def _body_received(self, data: bytes) -> None:
+        self._count_transfer(len(data))
+        if self.requests:
+            self.requests[0].handleContentChunk(data)
+
+    def allContentReceived(self) -> None:
+        # A request that expects "100 Continue" can end before its body.
+        if self.requests:
+            super().allContentReceived()
+
+    def replace_request(self, request: ClientRequest) -> None:
+        """Let `request` answer in place of the present one, which must have written nothing."""
+        replaced, self.requests[0] = self.requests[0], request
+        self.unregisterProducer()
+        replaced.connectionLost(connectionDone)
+        self.resume_client()
+
+    def upgrade(self, protocol: Any) -> None:
+        """Hand the connection to another protocol, which needs its own timeouts and flow control."""
+        self._successor = protocol
+        self.idle_timeout.close()
+        self._stop_send_deadline()
+        self._waitingForTransport = False
+        self._networkProducer.unregisterProducer()
+        self._networkProducer.resumeProducing()
+        self._update_silence()
+        request = self.requests[0]
+        request.is_upgraded, request.startedWriting, request.code = True, True, 101
+        request.response_ended()
+        if early := b"".join(self._dataBuffer):
+            self._buffer, self._dataBuffer = early + self._buffer, []
+            self._wait_for_turn()
+        protocol.makeConnection(self.transport)
+
+    # Called by `twisted.web.websocket`.
+    _protocolUpgradeForWebsockets = upgrade
+
+    def requestDone(self, request: Any) -> None:
         # Twisted would restore the timeout of the moment at which the body was complete, see
         # `pause_client`.
         self._savedTimeOut = self.site.timeOut
@@ -134,6 +252,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         Here all its clients have the same address. Because of large buffers between the servers, a
         slow client seems to read nothing for minutes.
         """
+        if self._is_balancer:
+            return
         self._is_balancer = True
         use_large_buffers(self.transport)
         self._stop_send_deadline()
@@ -154,21 +274,21 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self._update_silence()
 
     def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
+        fields = headers._rawHeaders
+        self.requests[0].response_begins(fields)
+        if not self.persistent:
+            fields[b"Connection"] = [b"close"]
         # Twisted hands four pieces for each header to the transport, which checks each.
-        lines = [
-            b"%b: %b\r\n" % (name, value)
-            for name, values in headers.getAllRawHeaders()
-            for value in values
-        ]
+        lines = [b"%b: %b\r\n" % (name, each) for name, values in fields.items() for each in values]
         self.transport.write(b"%b %b %b\r\n%b\r\n" % (version, code, reason, b"".join(lines)))
 
     def write(self, data: bytes) -> None:
         self._allow_time_to_send(len(data))
-        super().write(data)
+        self.transport.write(data)
 
     def writeSequence(self, iovec: Sequence[bytes]) -> None:
         self._allow_time_to_send(sum(map(len, iovec)))
-        super().writeSequence(iovec)
+        self.transport.writeSequence(iovec)
 
     def pauseProducing(self) -> None:
         """Called by the transport when its send buffer is full."""
@@ -180,6 +300,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         """Called by the transport when its send buffer is empty."""
         self._stop_send_deadline()
         super().resumeProducing()
+        if self._next_turn is not None:
+            self._networkProducer.pauseProducing()
         self._update_silence()
 
     def loseConnection(self) -> None:
@@ -207,7 +329,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
 
     def refuse(self, status: bytes) -> None:
         """Answer a request that cannot be parsed, and close the connection."""
-        self._headers_timeout.stop()
+        self._stop_headers_timeout()
         lines = [b"HTTP/1.1 " + status, b"content-length: 0"]
         lines.extend(name + b": " + value for name, value in self.error_headers)
         self.transport.write(b"\r\n".join([*lines, b"connection: close", b"", b""]))
@@ -222,11 +344,23 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         is_working = self._handlingRequest or self._is_client_paused
         self.site.connections.set_silent(self, is_sending or not is_working)
 
-    def _start_deadline(self) -> None:
-        if not self._headers_timeout.is_running:
+    def _start_headers_timeout(self) -> None:
+        if self._headers_timeout is None:
+            self._headers_timeout = Timeout(self.site.reactor, self.forceAbortClient)
             self._headers_timeout.start(_HEADERS_S)
 
+    def _stop_headers_timeout(self) -> None:
+        if self._headers_timeout is not None:
+            self._headers_timeout.close()
+            self._headers_timeout = None
+
+    def _count_transfer(self, size_bytes: int) -> None:
+        self._transferred_bytes += size_bytes
+        if 0 <= self._transferred_bytes - LARGE_TRANSFER_BYTES < size_bytes:
+            use_large_buffers(self.transport)
+
     def _allow_time_to_send(self, size_bytes: int) -> None:
+        self._count_transfer(size_bytes)
         if not self._waitingForTransport:
             # Of earlier writes the transport has at most 512 KiB left, for which _SEND_S is enough.
             self._unsent_bytes = 0
@@ -257,6 +391,7 @@ class ClientSite(Site):
     """
 
     timeOut: float
+    requestFactory: Any = ClientRequest
 
     def __init__(
         self,
@@ -271,11 +406,16 @@ class ClientSite(Site):
     def protocol(self) -> ClientChannel:  # type: ignore[override]
         return ClientChannel()
 
+    def create_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
+        request: ClientRequest = self.requestFactory(channel, head)
+        return request
+
     def startFactory(self) -> None:
         """Open no log file."""
 
     def stopFactory(self) -> None:
         """Close no log file."""
 
-    def log(self, request: Request) -> None:
-        """Write no line for a request."""
+    def log(self, request: Any) -> None:
+        """Write no line. Twisted calls this after each response."""
+        request.response_ended()

@@ -8,6 +8,8 @@ https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt. Two fields for appl
 
 The key of the HMAC is the server's `proxy_token`, which only the balancers of the cluster receive. Servers
 reject other headers, because limits on logins depend on the address.
+
+A balancer in the same process needs no header: it runs the service's protocol on the client's connection.
 """
 
 from __future__ import annotations
@@ -21,15 +23,21 @@ from typing import Any, Final
 
 from attrs import frozen
 from twisted.internet import address
-from twisted.internet.interfaces import IDelayedCall, IProtocolFactory
+from twisted.internet.interfaces import IDelayedCall, IListeningPort, IProtocolFactory
 from twisted.internet.protocol import Protocol, ServerFactory, connectionDone
 from twisted.logger import Logger
+from twisted.python.components import proxyForInterface
 from twisted.python.failure import Failure
 from zope.interface import directlyProvides, providedBy
 
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Imap, Smtp
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.listening import listen, port_of
+from penncloud.platform.local_servers import LocalServers
 from penncloud.platform.rejection_log import RejectionLog
+from penncloud.platform.tls.tunnels import with_tunnels
 
 _SIGNATURE: Final = b"\r\n\r\n\x00\r\nQUIT\n"
 _PROXY_COMMAND: Final = 0x21
@@ -127,6 +135,46 @@ class ForwardedConnections(ServerFactory):
 
     def buildProtocol(self, addr: Any) -> _HeaderReader:
         return _HeaderReader(self)
+
+
+async def listen_for_balancers(
+    environment: Environment,
+    role: Imap | Smtp,
+    token: str,
+    services: Mapping[str, IProtocolFactory],
+) -> IListeningPort:
+    """Accept forwarded connections on the server's `proxy_port`. Raises ConfigurationError."""
+    reactor = environment.reactor
+    server = ForwardedConnections(reactor, token, services, environment.proxy_tokens)
+    factory = with_tunnels(reactor, environment.credentials, server)
+    port = await listen(reactor, role.internal_host, role.proxy_port, factory)
+    if environment.local_servers is None:
+        return port
+    return _LocalPort(port, environment.local_servers, role.public_host, server)
+
+
+class _LocalPort(proxyForInterface(IListeningPort)):  # type: ignore[misc]
+    """Port whose server is in `LocalServers` while it accepts connections, see `listening.PausedPorts`."""
+
+    def __init__(
+        self, port: IListeningPort, servers: LocalServers, host: str, server: ForwardedConnections
+    ) -> None:
+        super().__init__(port)
+        self._add = partial(servers.add, f"{host}:{port_of(port)}", server)
+        self._remove = partial(servers.remove, server)
+        self._add()
+
+    def startReading(self) -> None:
+        self._add()
+        self.original.startReading()
+
+    def stopReading(self) -> None:
+        self._remove()
+        self.original.stopReading()
+
+    def stopListening(self) -> Any:
+        self._remove()
+        return self.original.stopListening()
 
 
 class _HeaderReader(Protocol):

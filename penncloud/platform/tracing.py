@@ -31,6 +31,11 @@ def new_id(entropy: Callable[[int], bytes]) -> str:
     return entropy(_RANDOM_BYTES).hex()
 
 
+def received_or_new_id(received: bytes, entropy: Callable[[int], bytes]) -> str:
+    text = received.decode("latin-1")
+    return text if text and is_id(text) else new_id(entropy)
+
+
 class context:
     """Sets the trace id of a block, and of coroutines that are started in it."""
 

@@ -20,9 +20,8 @@ from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import PortTaken, listen, port_of
-from penncloud.platform.proxy_protocol import ForwardedConnections
+from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import over_tls
-from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import MailStatus, identity
 from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.jobs.runner import JobRunner
@@ -224,13 +223,7 @@ class SmtpNode:
         """Accept mail programs from load balancers, and return the registration of this server."""
         role, environment = self._role, self._environment
         token = environment.entropy(16).hex()
-        forwarded = ForwardedConnections(
-            environment.reactor, token, services, environment.proxy_tokens
-        )
-        forwarded = with_tunnels(environment.reactor, environment.credentials, forwarded)
-        self._proxy_port = await listen(
-            environment.reactor, role.internal_host, role.proxy_port, forwarded
-        )
+        self._proxy_port = await listen_for_balancers(environment, role, token, services)
         return directory.register(
             identity(
                 "smtp",

@@ -125,6 +125,7 @@ class SiteServer:
     ) -> None:
         self._reactor = environment.reactor
         self._credentials = environment.credentials
+        self._local_servers = environment.local_servers
         self._role = role
         _report_confinement(registry)
         statics = Statics(static_dir())
@@ -212,10 +213,14 @@ class SiteServer:
             self._listening = await listen(self._reactor, role.host, role.port, factory)
         else:
             self._listening = accept_from(self._reactor, inherited_socket, factory)
+        if self._local_servers is not None:
+            self._local_servers.add(f"{role.public_host}:{self.port}", self.site)
         await self.context.cloud.accounts.passwords.prepare()
 
     async def stop(self, timeout_s: float = GRACE_S, *, keep_idle: bool = False) -> None:
         """Stop listening and complete the requests in progress, see `WebSite.end`."""
+        if self._local_servers is not None:
+            self._local_servers.remove(self.site)
         listening, self._listening = self._listening, None
         if listening is not None:
             await maybeDeferred(listening.stopListening)

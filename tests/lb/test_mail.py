@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from attrs import define, field
+from attrs import define, evolve, field
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor as _reactor
@@ -19,12 +19,13 @@ from twisted.trial.unittest import TestCase
 from zope.interface import implementer
 
 from penncloud.lb.node import LbNode
-from penncloud.platform.config import Cluster, Lb
-from penncloud.platform.listening import listen, port_of
+from penncloud.platform.config import Cluster, Imap, Lb
+from penncloud.platform.environment import Environment
+from penncloud.platform.listening import PausedPorts, port_of
+from penncloud.platform.local_servers import LocalServers
 from penncloud.platform.process import real_environment
-from penncloud.platform.proxy_protocol import ForwardedConnections
+from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import Credentials, ServerCertificate, UnverifiedTls, peer_of
-from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
 from tests.certificates import TestAuthority
@@ -89,8 +90,9 @@ class MailServer:
     connections: list[End] = field(factory=list)
 
     @classmethod
-    async def start(cls, number: int, credentials: Credentials | None = None) -> MailServer:
-        """With `credentials`, it is on another machine."""
+    async def start(cls, number: int, environment: Environment) -> MailServer:
+        """With credentials, it is on another machine."""
+        credentials = environment.credentials
         host = "127.0.0.2" if credentials else "127.0.0.1"
         connections: list[End] = []
 
@@ -99,8 +101,8 @@ class MailServer:
             return connections[-1]
 
         token = f"token {number}"
-        server = ForwardedConnections(reactor, token, {"imap": Factory.forProtocol(build)})
-        listening = await listen(reactor, host, 0, with_tunnels(reactor, credentials, server))
+        role, services = Imap(id="imap", host=host), {"imap": Factory.forProtocol(build)}
+        listening = await listen_for_balancers(environment, role, token, services)
         node = NodeInfo(
             "imap",
             f"imap-{number}",
@@ -122,6 +124,11 @@ class MailServer:
 
 class MailBalancerTests(TestCase):
     timeout = 60
+    local_servers = None
+
+    def environment(self, role, node_id):
+        environment = real_environment(reactor, self.credentials(role, node_id))
+        return evolve(environment, local_servers=self.local_servers)
 
     def credentials(self, role: str, node_id: str) -> Credentials | None:
         return None
@@ -131,7 +138,7 @@ class MailBalancerTests(TestCase):
         self.port = free_ports(1)
         role = Lb(id="lb-1", port=0, imap_port=self.port, max_mail_connections_per_client=3)
         self.balancer = LbNode(
-            real_environment(reactor, self.credentials("lb", "lb-1")),
+            self.environment("lb", "lb-1"),
             Cluster(),
             role,
             self.directory,
@@ -139,7 +146,7 @@ class MailBalancerTests(TestCase):
         )
         await self.balancer.start()
         self.servers = [
-            await MailServer.start(number, self.credentials("imap", f"imap-{number}"))
+            await MailServer.start(number, self.environment("imap", f"imap-{number}"))
             for number in (1, 2)
         ]
         self.directory.set(*(server.node for server in self.servers))
@@ -228,6 +235,36 @@ class MailBalancerTests(TestCase):
         await self.greeting()
         await clients[1].lost
         self.assertFalse(clients[0].lost.called or clients[2].lost.called)
+
+
+class DirectTests(MailBalancerTests):
+    """The same with servers in the balancer's process."""
+
+    def setUp(self):
+        self.local_servers = LocalServers()
+        return Deferred.fromCoroutine(super().setUp())
+
+    async def test_server_has_the_clients_socket_and_can_start_tls(self):
+        client = await self.connect()
+        await client.read(6)
+        [server] = self.servers[0].connections
+        self.assertEqual(server.transport.getHandle().getsockname()[1], self.port)
+        files = TestAuthority(self.mktemp()).issue("imap", "public")
+        server.transport.startTLS(ServerCertificate.configured(files.certificate, files.key, ""))
+        client.transport.startTLS(UnverifiedTls("public"))
+        client.transport.write(b"LOGIN")
+        self.assertEqual(await server.read(5), b"LOGIN")
+        server.transport.write(b"OK")
+        server.transport.loseConnection()
+        self.assertEqual(await client.read(2), b"OK")
+
+    async def test_clients_wait_while_the_server_fetches_its_certificate(self):
+        paused = PausedPorts(reactor, [self.servers[0].listening], 60)
+        client = await self.connect()
+        self.assertEqual(await self.greeting(), b"imap-2")
+        self.assertEqual(self.servers[0].connections, [])
+        paused.resume()
+        self.assertEqual(await client.read(6), b"imap-1")
 
 
 class TunnelTests(MailBalancerTests):

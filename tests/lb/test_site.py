@@ -14,8 +14,6 @@ from twisted.internet.address import IPv4Address
 from twisted.internet.task import Clock
 from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase
-from twisted.web.server import Request
-from twisted.web.test.requesthelper import DummyChannel
 
 from penncloud.lb.frontends import Frontends
 from penncloud.lb.site import (
@@ -27,6 +25,7 @@ from penncloud.lb.site import (
     url_at,
 )
 from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import IDLE_S
 from tests.lb.test_frontends import http
 
@@ -179,11 +178,9 @@ class SiteTests(SynchronousTestCase):
     def test_only_to_frontends(self, host: bytes, target: bytes) -> None:
         """No request can make the balancer redirect anywhere else."""
         self.frontends.update([http(1)])
-        request = Request(DummyChannel())
-        request.requestHeaders.setRawHeaders(b"host", [host])
-        request.clientproto = b"HTTP/1.1"
+        head = Head(b"GET", b"/", b"HTTP/1.1", {b"Host": [host]})
         try:
-            url = url_at(http(1), requested_host(request), origin_form(b"/" + target))
+            url = url_at(http(1), requested_host(head), origin_form(b"/" + target))
         except BadRequest:
             return
         parts = urlsplit(url.decode("ascii"))

@@ -105,6 +105,16 @@ class ClientSiteTests(SynchronousTestCase):
         self.connect(POST + b"Transfer-Encoding: Chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n")
         self.assertEqual([each.content.read() for each in self.root.requests], [b"hello"] * 2)
 
+    def test_pipelined_requests_give_way_to_other_clients(self) -> None:
+        self.root.render = lambda _: b"done"
+        transport = self.connect(GET * 100)
+        self.assertLess(transport.value().count(b"done"), 10)
+        transport.protocol.resumeProducing()
+        self.assertEqual(transport.producerState, "paused")
+        self.clock.advance(0)
+        self.assertEqual(transport.value().count(b"done"), 100)
+        self.assertEqual(transport.producerState, "producing")
+
     def test_silent_connections_make_room_for_new_ones(self) -> None:
         silent = self.connect(address="192.0.2.1")
         slow = self.connect(GET[:-2], address="192.0.2.2")

@@ -335,8 +335,7 @@ class Application(Klein):
         if request.startedWriting:
             if not failure.check(ClientGone, AccessEnded):
                 self.log.failure("a response failed after its start", failure)
-            # Otherwise the response would look complete.
-            request.channel.forceAbortClient()
+            request.abort()
             return None
         if failure.check(NotFound) and request.wants_page and request.cookie(SESSION_COOKIE):
             # The page has the user's navigation, although no route has checked the session.

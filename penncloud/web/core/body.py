@@ -151,6 +151,8 @@ class Body:
     def connection_lost(self) -> None:
         if not self.is_complete:
             self.interrupt(ClientGone("the client closed the connection"))
+        # After a timeout, a balancer uses the connection for other requests.
+        self._is_paused = False
 
     def _resume_if_low(self) -> None:
         if self._is_paused and self._unread_bytes <= HIGH_WATER // 2:

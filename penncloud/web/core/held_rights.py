@@ -64,6 +64,8 @@ class HeldRights:
 
     async def confirm(self) -> None:
         """Check the rights if that is due. Raises AccessEnded, and then does so at each call."""
+        if not self._rights and self._part is None and self._error is None:
+            return
         now_s, awaited = self._clock.seconds(), []
         for right in (*self._rights, self._part):
             if right and self._error is None and now_s >= right.due_s:

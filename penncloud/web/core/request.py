@@ -21,18 +21,18 @@ from base64 import b64decode
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from http import HTTPStatus
-from io import BytesIO
-from typing import Any, AnyStr, Final, TypeVar, cast
+from typing import Any, AnyStr, Final, Protocol, TypeVar
 from urllib.parse import unquote_to_bytes
 
 import msgspec
 from twisted.web.http import datetimeToString, parse_qs
-from twisted.web.server import Request
 
 from penncloud.platform import tracing
+from penncloud.platform.direct_http import Client, Forwarding
 from penncloud.platform.environment import Environment
 from penncloud.platform.flow_control import FlowControl
-from penncloud.platform.http_server import ClientChannel
+from penncloud.platform.http_head import Fields, Head, field_name
+from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest
 from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
@@ -44,6 +44,7 @@ from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.forms import MAX_TEXT_BYTES, Form, parse_form, parse_multipart
 from penncloud.web.core.held_rights import HeldRights
 from penncloud.web.core.security import (
+    SECURITY_HEADERS,
     HostNames,
     has_control_character,
     host_name,
@@ -66,32 +67,57 @@ VISITOR_COOKIE: Final = "penncloud_visitor"
 # Headers that browsers do not send when they load a page.
 _SCRIPT_HEADERS: Final = (b"x-csrf-token", b"x-requested-with", b"tus-resumable")
 
-_STATUSES: Final = frozenset(HTTPStatus)
+_PHRASES: Final = {each.value: each.phrase.encode("ascii") for each in HTTPStatus}
+_DEFAULT_FIELDS: Final = [(field_name(name), [value]) for name, value in SECURITY_HEADERS]
 _T = TypeVar("_T")
 
 
-class WebRequest(Request):
+class RequestSite(Protocol):
+    """What a request needs of `site.WebSite`."""
+
+    environment: Environment
+    resource: Any
+
+    def check_head(self, request: WebRequest) -> None: ...
+
+    def response_begins(self, request: WebRequest) -> None: ...
+
+    def response_ended(self, request: WebRequest) -> None: ...
+
+    def forget(self, request: WebRequest) -> None:
+        """The request no longer uses the connection of the balancer in this process."""
+
+
+class WebRequest(ClientRequest):
+    """With `forwarding`, the channel is that of the balancer in this process."""
+
     # None if the client has not logged in.
     session: Session | None = None
-    # Whether it comes from our load balancer, which tells the client's address and encryption.
-    is_proxied = False
-    channel: ClientChannel
-    content: BytesIO
 
-    def __init__(self, channel: ClientChannel, *args: Any, **kwargs: Any) -> None:
-        super().__init__(channel, *args, **kwargs)
-        self._clock: Any = channel.site.reactor
-        self.environment: Environment = cast(Any, channel.site).environment
-        self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
+    def __init__(
+        self, channel: ClientChannel, head: Head, site: RequestSite, forwarding: Forwarding | None
+    ) -> None:
+        super().__init__(channel, head)
+        self.site = channel.site  # for Twisted's own error page
+        self._frontend = site
+        self._forwarding = forwarding
+        # The client of our load balancer, if the request comes from there.
+        self.proxied_client: Client | None = None if forwarding is None else forwarding.client
+        self.environment = site.environment
+        self._clock: Any = site.environment.reactor
+        self.args = parse_qs(self.uri.partition(b"?")[2], True) if b"?" in self.uri else {}
+        self.body = Body(self._clock, head.length, 0, _do_nothing, _do_nothing)
         self.rights = HeldRights(self._clock)
         self.password_login: ConnectionLogin | None = None
         # The body of an ordinary route.
         self.data = b""
         self.visitor_token = ""
-        self.started_at_s = 0.0
+        self.started_at_s: float = self._clock.seconds()
         # When the latest part of the request arrived.
-        self.heard_at_s = 0.0
-        self.trace_id = ""
+        self.heard_at_s = self.started_at_s
+        self.trace_id = tracing.received_or_new_id(
+            head.first(b"X-Request-Id"), site.environment.entropy
+        )
         # Option of the route: returns the body of error responses.
         self.error_body: Callable[[WebRequest, WebError], bytes] | None = None
         # Body of the response to an invalid request, which is sent whatever the route is.
@@ -102,26 +128,15 @@ class WebRequest(Request):
         self._is_received = False
         self._is_finish_pending = False
         self._finished_at_s = 0.0
-        self._expects_continue = False
+        self._expects_continue = head.expects_continue
         self._flow_control: FlowControl | None = None
         self._form: Form | None = None
 
-    # Called by channel and site: head_received, accept_body or refuse, start_early, handleContentChunk for
+    # Called by channel and site: head_received, accept_body or refuse, body_awaited, handleContentChunk for
     # each part, requestReceived.
 
-    def head_received(self, method: bytes, uri: bytes, version: bytes, length: int | None) -> None:
-        """Begin a request whose headers have arrived. `length` of the body is None if it is chunked."""
-        self.method, self.uri, self.clientproto = method, uri, version
-        self.path, _, query = uri.partition(b"?")
-        self.args = parse_qs(query, True)
-        self.started_at_s = self.heard_at_s = float(self._clock.seconds())
-        self.content = BytesIO()
-        self.body = Body(self._clock, length, 0, _do_nothing, _do_nothing)
-        if length == 0:
-            self.body.end()
-        self._is_received = length == 0
-        expect = (self.getHeader(b"expect") or b"").lower()
-        self._expects_continue = expect == b"100-continue" and version == b"HTTP/1.1"
+    def head_received(self) -> None:
+        self._frontend.check_head(self)
 
     def accept_body(self, limit: int, *, is_streamed: bool) -> None:
         """Allow the route to read a body of at most `limit` bytes. Raises WebError if it is longer.
@@ -147,10 +162,8 @@ class WebRequest(Request):
         """Respond with this body, without calling the route."""
         self._refusal = response
 
-    def start_early(self) -> None:
+    def body_awaited(self) -> None:
         """Start the request before its body has arrived, unless it has a small form."""
-        if self._has_started or self._is_received:
-            return
         if not self._waits_for_body or self.has_large_body:
             if self.has_large_body or self.body.length is None:
                 self.body.hold()
@@ -167,7 +180,7 @@ class WebRequest(Request):
                 self.channel.forceAbortClient()
             else:
                 self.channel.abort_after(_MAX_DISCARD_IDLE_S)
-        elif not self._has_started and self.has_large_body:
+        elif not self._has_started and self.body.length is None and self.has_large_body:
             self._start()
 
     def requestReceived(self, command: bytes, path: bytes, version: bytes) -> None:
@@ -178,6 +191,8 @@ class WebRequest(Request):
             super().finish()
         elif not self._has_started:
             self._start()
+        if self._forwarding is not None and not self.startedWriting and not self._disconnected:
+            self._forwarding.response_pending()
 
     def connectionLost(self, reason: Any) -> None:
         # First, so that the coroutines that continue below write nothing.
@@ -185,6 +200,9 @@ class WebRequest(Request):
         self.body.connection_lost()
         if self._flow_control is not None:
             self._flow_control.resumeProducing()
+        if self._forwarding is not None:
+            self._forwarding.client_gone()
+            self._frontend.forget(self)
 
     def _start(self) -> None:
         self._has_started = True
@@ -192,20 +210,51 @@ class WebRequest(Request):
             self.process()
 
     def process(self) -> None:
-        if self._refusal is None:
-            super().process()
+        if self._refusal is not None:
+            self.write(self._refusal)
+            self.finish()
             return
-        self.setHeader(b"date", datetimeToString())
-        self.write(self._refusal)
-        self.finish()
+        self.prepath, self.postpath = [], unquote_to_bytes(self.path[1:]).split(b"/")
+        self.render(self._frontend.resource)
 
     # Response
 
+    def response_begins(self, fields: Fields) -> None:
+        self._frontend.response_begins(self)
+        fields[b"X-Request-Id"] = [self.trace_id.encode()]
+        fields[b"Server"] = [b"PennCloud"]
+        fields[b"Date"] = [datetimeToString()]
+        for name, values in _DEFAULT_FIELDS:
+            if name not in fields:
+                fields[name] = values
+        if self.channel.isSecure():
+            fields[b"Strict-Transport-Security"] = [b"max-age=31536000"]
+        if self._forwarding is not None:
+            self._forwarding.response_begins(fields)
+
+    def response_ended(self) -> None:
+        self._frontend.response_ended(self)
+        if self._forwarding is not None:
+            self._forwarding.response_ended(is_whole=True)
+            if not self.is_upgraded:
+                self._frontend.forget(self)
+
+    def abort(self) -> None:
+        """Give up the request, so that the client does not mistake a part of the response for the whole."""
+        if self._disconnected or self.finished:
+            return
+        if self._forwarding is not None and not self.is_upgraded:
+            if not self.startedWriting:
+                self._forwarding.frontend_gone()
+                return
+            self._forwarding.response_ended(is_whole=False)
+        self.channel.forceAbortClient()
+
     def write(self, data: bytes) -> None:
         """Write a part of the response. Use `send` for large ones."""
-        if not self.startedWriting and not self._is_received:
+        if not self.startedWriting and not self._is_received and not self._disconnected:
             # The connection is closed after this response, and the headers have to say so.
-            self.channel.persistent = 0
+            self.channel.persistent = False
         super().write(data)
 
     async def send(self, data: bytes) -> None:
@@ -220,7 +269,8 @@ class WebRequest(Request):
             self._flow_control = FlowControl()
             self.registerProducer(self._flow_control, True)
         self.write(data)
-        await self._flow_control.wait()
+        if self._flow_control.is_paused:
+            await self._flow_control.wait()
         if self._disconnected:
             raise ClientGone("the client closed the connection")
 
@@ -243,6 +293,8 @@ class WebRequest(Request):
 
     def finish(self) -> None:
         """Complete the response."""
+        if self.is_upgraded:
+            return
         if self._flow_control is not None and self.producer is not None:
             self.unregisterProducer()
         if self._is_received or self._disconnected:
@@ -263,9 +315,7 @@ class WebRequest(Request):
 
     def setResponseCode(self, code: int, message: bytes | None = None) -> None:
         """Set the status, with a phrase also for newer codes, which Twisted does not know."""
-        if message is None and code in _STATUSES:
-            message = HTTPStatus(code).phrase.encode("ascii")
-        super().setResponseCode(code, message)
+        super().setResponseCode(code, _PHRASES.get(code) if message is None else message)
 
     def set_cookie(self, name: str, value: str, max_age_s: float) -> None:
         """Set a cookie that scripts cannot read and other sites' forms do not send."""
@@ -340,11 +390,10 @@ class WebRequest(Request):
 
     def getHeader(self, key: AnyStr) -> AnyStr | None:
         """Return the last value of a header, as text if `key` is text."""
-        if isinstance(key, bytes):
-            values = self.requestHeaders.getRawHeaders(key)
-            return values[-1] if values else None
-        values = self.requestHeaders.getRawHeaders(key.encode("ascii"))
-        return values[-1].decode("utf-8", "replace") if values else None
+        values = self.head.fields.get(field_name(key))
+        if not values:
+            return None
+        return values[-1] if isinstance(key, bytes) else values[-1].decode("utf-8", "replace")
 
     def cookie(self, name: str) -> str:
         """Return the value of a cookie, or ""."""
@@ -384,16 +433,20 @@ class WebRequest(Request):
         return name, password
 
     @property
+    def is_proxied(self) -> bool:
+        return self.proxied_client is not None
+
+    @property
     def client_address(self) -> str:
-        if self.is_proxied and (forwarded_for := self.getHeader("x-forwarded-for")):
-            return forwarded_for
+        if self.proxied_client is not None:
+            return self.proxied_client.address
         return str(getattr(self.getClientAddress(), "host", ""))
 
     @property
     def is_encrypted(self) -> bool:
         """Whether the client uses HTTPS."""
-        if self.is_proxied:
-            return self.getHeader("x-forwarded-proto") == "https"
+        if self.proxied_client is not None:
+            return self.proxied_client.is_secure
         return bool(self.isSecure())
 
     @property
@@ -430,9 +483,8 @@ class WebRequest(Request):
 
     def check_head(self, host_names: HostNames) -> None:
         """Raise WebError if the headers or the address are invalid."""
-        for _, values in self.requestHeaders.getAllRawHeaders():
-            if any(has_control_character(value) for value in values):
-                raise WebError(400, "A header contains a control character.")
+        if has_control_character(b"".join(map(b"".join, self.head.fields.values()))):
+            raise WebError(400, "A header contains a control character.")
         self._check_host(host_names)
         self._check_path()
         decoded = unquote_to_bytes(self.path)
@@ -454,22 +506,24 @@ class WebRequest(Request):
             raise WebError(400, "The address must begin with a slash.")
 
     def _check_host(self, host_names: HostNames) -> None:
-        hosts = self.requestHeaders.getRawHeaders(b"host") or []
+        hosts = self.head.fields.get(b"Host", [])
         name = host_name(hosts[0]) if len(hosts) == 1 else None
         if name is None:
             raise WebError(400, "Exactly one valid Host header is required.")
-        own_address = str(getattr(self.getHost(), "host", ""))
-        if not host_names.accepts(name, own_address) and not self._is_balancer_host(name):
+        if name not in host_names and name not in HostNames(self._other_hosts()):
             raise WebError(421, "This server does not use that host name.")
 
-    def _is_balancer_host(self, name: str) -> bool:
+    def _other_hosts(self) -> list[str]:
+        """Return the address of the connection, and the name of the balancer."""
+        if self._forwarding is not None:
+            return self._forwarding.hosts()
         balancer = self.getHeader(BALANCER_HOST_HEADER.decode()) if self.is_proxied else None
-        return balancer is not None and name == balancer.lower().strip("[]").rstrip(".")
+        return [str(getattr(self.getHost(), "host", "")), balancer or ""]
 
     def _send_continue(self) -> None:
         if self._expects_continue:
             self._expects_continue = False
-            self.channel.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+            self.channel.write(CONTINUE)
 
 
 def _do_nothing() -> None:

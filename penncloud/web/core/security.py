@@ -65,9 +65,8 @@ class HostNames:
         self._names = {"localhost", "127.0.0.1", "::1"}
         self._names.update(name.lower().strip("[]").rstrip(".") for name in names if name)
 
-    def accepts(self, name: str, own_address: str) -> bool:
-        """Return whether `name` is allowed on a connection to `own_address`."""
-        return name in self._names or name == own_address
+    def __contains__(self, name: str) -> bool:
+        return name in self._names
 
 
 def is_same_origin(origin: bytes, host: bytes) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from functools import cache
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
@@ -16,7 +17,9 @@ from twisted.web.http_headers import Headers
 
 from penncloud.platform import tracing
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.direct_http import Client, DirectFrontend, Forwarding
 from penncloud.platform.environment import Environment
+from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.metrics import WAIT_BOUNDS_MS
 from penncloud.platform.supervisor import GRACE_S
@@ -41,10 +44,9 @@ _CONSOLE_UPDATE: Final = b"?live=1"
 
 
 class WebChannel(ClientChannel):
-    """Connection of a client. It starts requests before their bodies have arrived, see `request.py`."""
+    """Connection of a client or a balancer to the frontend's own port."""
 
     site: WebSite
-    requests: list[WebRequest]
     error_headers = ((b"server", b"PennCloud"), *SECURITY_HEADERS)
     _idle_since_s = 0.0
     _closing: IDelayedCall | None = None
@@ -57,38 +59,12 @@ class WebChannel(ClientChannel):
         self.site.channels.discard(self)
         self._stop_closing()
         super().connectionLost(reason)
-        self.site.channel_closed()
-
-    def lineReceived(self, line: bytes) -> None:
-        super().lineReceived(line)
-        # After the last line of the headers, the channel expects the body.
-        if not self.line_mode and self.requests:
-            self.requests[-1].start_early()
-
-    def allHeadersReceived(self) -> None:
-        self.headers_complete()
-        request = self.requests[-1]
-        request.parseCookies()
-        self.persistent = self.checkPersistence(request, self._version)
-        if self.site.is_ending:
-            self.persistent = False
-        request.head_received(self._command, self._path, self._version, self.length)
-        self.site.check_head(request)
+        self.site.end_if_idle()
 
     def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
-        if self.requests:
-            self.site.response_begins(self.requests[0])
-        headers.setRawHeaders(b"server", [b"PennCloud"])
-        for name, value in SECURITY_HEADERS:
-            if not headers.hasHeader(name):
-                headers.setRawHeaders(name, [value])
-        if self.isSecure():
-            headers.setRawHeaders(b"strict-transport-security", [b"max-age=31536000"])
         if self.site.is_ending:
             self.persistent = False
-        if not self.persistent:
-            headers.setRawHeaders(b"connection", [b"close"])
-        elif self._is_balancer:
+        if self.persistent and self._is_balancer:
             headers.setRawHeaders(b"keep-alive", [b"timeout=%d" % _KEPT_OPEN_S])
         super().writeHeaders(version, code, reason, headers)
 
@@ -115,7 +91,7 @@ class WebChannel(ClientChannel):
             self._closing.cancel()
 
 
-class WebSite(ClientSite):
+class WebSite(ClientSite, DirectFrontend):
     """Site of an `Application`.
 
     host_names: allowed names in requests.
@@ -137,7 +113,6 @@ class WebSite(ClientSite):
     ) -> None:
         super().__init__(
             application.resource(),
-            requestFactory=WebRequest,
             reactor=environment.reactor,
             connections=ConnectionTable(min(environment.max_clients, MAX_CONNECTIONS)),
         )
@@ -147,15 +122,18 @@ class WebSite(ClientSite):
         self.slow_s = slow_s
         self._proxy_token = proxy_token
         self.channels: set[WebChannel] = set()
+        # On the connections of the balancer in this process.
+        self._direct_requests: set[WebRequest] = set()
         self.is_ending = False
         self._waiting_for_end: list[Deferred[None]] = []
         self._deadline: IDelayedCall | None = None
-        self._requests = Counter(
+        requests = Counter(
             "penncloud_http_requests_total",
             "Requests, by method and status.",
             ["method", "status"],
             registry=registry,
         )
+        self._requests = cache(requests.labels)
         self._sent = Counter(
             "penncloud_http_sent_bytes_total", "Bytes in bodies of responses.", registry=registry
         )
@@ -175,10 +153,18 @@ class WebSite(ClientSite):
     def protocol(self) -> WebChannel:  # type: ignore[override]
         return WebChannel()
 
+    def create_request(
+        self, channel: ClientChannel, head: Head, forwarding: Forwarding | None = None
+    ) -> WebRequest:
+        request = WebRequest(channel, head, self, forwarding)
+        if forwarding is None:
+            self._check_proxy_token(request)
+        else:
+            self._direct_requests.add(request)
+        return request
+
     def check_head(self, request: WebRequest) -> None:
         """Check a request whose headers have arrived, and prepare it for the body that its route accepts."""
-        self._set_trace_id(request)
-        self._check_proxy_token(request)
         try:
             request.check_head(self._host_names)
             if request.body.length != 0:
@@ -189,13 +175,6 @@ class WebSite(ClientSite):
         except WebError as error:
             request.refuse(self.application.error_response(request, error) or b"")
 
-    def _set_trace_id(self, request: WebRequest) -> None:
-        received = request.requestHeaders.getRawHeaders("x-request-id", [""])[0]
-        request.trace_id = (
-            received if tracing.is_id(received) else tracing.new_id(self.environment.entropy)
-        )
-        request.setHeader(b"x-request-id", request.trace_id.encode())
-
     def _check_proxy_token(self, request: WebRequest) -> None:
         received = request.getHeader(PROXY_TOKEN_HEADER.decode())
         request.requestHeaders.removeHeader(PROXY_TOKEN_HEADER)
@@ -203,17 +182,20 @@ class WebSite(ClientSite):
             is_same_token(received, each)
             for each in self.environment.proxy_tokens(self._proxy_token)
         ):
-            request.is_proxied = True
+            request.proxied_client = Client(
+                request.getHeader("x-forwarded-for") or request.channel.address,
+                request.getHeader(b"x-forwarded-proto") == b"https",
+            )
             request.channel.trust_balancer()
 
     def response_begins(self, request: WebRequest) -> None:
         if request.path not in _POLLED_PATHS and not request.uri.endswith(_CONSOLE_UPDATE):
             self._wait.observe(self.reactor.seconds() - request.heard_at_s)
 
-    def log(self, request: WebRequest) -> None:  # type: ignore[override]
-        """Update the metrics, and log slow requests. Called by Twisted after each request."""
+    def response_ended(self, request: WebRequest) -> None:
+        """Update the metrics, and log slow requests."""
         method = request.method if request.method in _METHODS else b"other"
-        self._requests.labels(method.decode(), str(request.code)).inc()
+        self._requests(method.decode(), int(request.code)).inc()
         self._sent.inc(max(0, request.sentLength))
         duration_s = max(0.0, self.reactor.seconds() - request.started_at_s)
         self._duration.observe(duration_s)
@@ -232,13 +214,16 @@ class WebSite(ClientSite):
 
         Idle connections are closed at once, those of balancers after `_KEPT_OPEN_S`. With `keep_idle` they
         stay open until their next request or their idle timeout, so that a client that is about to use one
-        does not fail. A second call can only shorten the time.
+        does not fail. A second call can only shorten the time. WebSockets are always closed at once.
         """
         self.is_ending = True
+        for each in [*self.channels, *(request.channel for request in self._direct_requests)]:
+            if each.is_upgraded:
+                each.forceAbortClient()
         if not keep_idle:
             for channel in list(self.channels):
                 channel.close_if_idle()
-        if not self.channels:
+        if not self.channels and not self._direct_requests:
             return
         self._set_deadline(timeout_s)
         ended: Deferred[None] = Deferred()
@@ -253,9 +238,13 @@ class WebSite(ClientSite):
             deadline.cancel()
         self._deadline = self.reactor.callLater(seconds, self._abort_all)
 
-    def channel_closed(self) -> None:
-        """Called by a channel when its connection is closed. Complete `end` if it was the last one."""
-        if self.channels or not self.is_ending:
+    def forget(self, request: WebRequest) -> None:
+        self._direct_requests.discard(request)
+        self.end_if_idle()
+
+    def end_if_idle(self) -> None:
+        """Complete `end` if no connection and no request is left."""
+        if not self.is_ending or self.channels or self._direct_requests:
             return
         if self._deadline is not None and self._deadline.active():
             self._deadline.cancel()
@@ -266,3 +255,5 @@ class WebSite(ClientSite):
     def _abort_all(self) -> None:
         for channel in list(self.channels):
             channel.forceAbortClient()
+        for request in list(self._direct_requests):
+            request.abort()

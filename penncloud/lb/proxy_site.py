@@ -1,0 +1,111 @@
+"""Site of proxy mode: chooses a frontend for each request, and calls it directly if it is in this process."""
+
+from __future__ import annotations
+
+from penncloud.lb.headers import forwarded_fields, is_address, original_client
+from penncloud.lb.proxy import (
+    RESPONSE_TIMEOUT_S,
+    NoResponse,
+    Proxy,
+    ProxyRequest,
+    ResponseTimedOut,
+    frontend_cookie,
+    is_repeatable,
+)
+from penncloud.lb.site import BadRequest, origin_form, requested_host
+from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.direct_http import Client, DirectFrontend
+from penncloud.platform.http_head import Fields, Head
+from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest, ClientSite
+from penncloud.platform.timeouts import Timeout
+from penncloud.store.client.directory import NodeInfo
+
+
+class ProxySite(ClientSite):
+    def __init__(self, proxy: Proxy, connections: ConnectionTable[ClientChannel]) -> None:
+        super().__init__(proxy.balancer, reactor=proxy.environment.reactor, connections=connections)
+        self.proxy = proxy
+
+    def create_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
+        frontend = self._choose(head)
+        if frontend is None or (neighbour := self._neighbour(frontend)) is None:
+            return ProxyRequest(channel, head, self.proxy, frontend)
+        if head.expects_continue:
+            channel.write(CONTINUE)
+        forwarded = Head(
+            head.method, head.target, head.version, forwarded_fields(head.fields), head.length
+        )
+        forwarding = _DirectForwarding(channel, head, self.proxy, frontend)
+        return neighbour.create_request(channel, forwarded, forwarding)
+
+    def _choose(self, head: Head) -> NodeInfo | None:
+        """Return the frontend for a request, or None if the balancer answers it."""
+        if head.target.partition(b"?")[0] == b"/healthz" or not self.proxy.frontends.available:
+            return None
+        try:
+            requested_host(head)
+            head.target = origin_form(head.target)
+        except BadRequest:
+            return None
+        return self.proxy.choose(head)
+
+    def _neighbour(self, frontend: NodeInfo) -> DirectFrontend | None:
+        servers = self.proxy.environment.local_servers
+        if servers is None:
+            return None
+        return servers.find(f"{frontend.host}:{frontend.port}", DirectFrontend)  # type: ignore[type-abstract]
+
+
+class _DirectForwarding:
+    """A `direct_http.Forwarding`. If the frontend does not respond, a `ProxyRequest` takes over."""
+
+    def __init__(
+        self, channel: ClientChannel, head: Head, proxy: Proxy, frontend: NodeInfo
+    ) -> None:
+        self._channel = channel
+        self._head = head
+        self._proxy = proxy
+        self._frontend = frontend
+        self._timeout: Timeout | None = None
+        self._peer = Client(channel.address, channel.isSecure())
+        self.client = original_client(head.fields, self._peer, proxy.trusted_proxies)
+
+    def hosts(self) -> list[str]:
+        if is_address(self._frontend.host):
+            return [self._proxy.host]
+        # Over a connection, the frontend would accept the address for which its name stands.
+        return [self._proxy.host, self._channel.getHost().host]
+
+    def response_pending(self) -> None:
+        self._timeout = Timeout(
+            self._proxy.environment.reactor, lambda: self._take_back(ResponseTimedOut())
+        )
+        self._timeout.start(RESPONSE_TIMEOUT_S)
+
+    def response_begins(self, fields: Fields) -> None:
+        self._stop_timeout()
+        self._proxy.frontends.record_success(self._frontend)
+        if cookie := frontend_cookie(self._head, self._frontend, is_secure=self._peer.is_secure):
+            fields.setdefault(b"Set-Cookie", []).append(cookie)
+
+    def response_ended(self, *, is_whole: bool) -> None:
+        self._stop_timeout()
+        self._proxy.balancer.count("proxied" if is_whole else "broken")
+        if self._channel.is_upgraded:
+            self._proxy.websockets[self._channel] = self._frontend.id
+
+    def client_gone(self) -> None:
+        self._proxy.websockets.pop(self._channel, None)
+        self._stop_timeout()
+
+    def frontend_gone(self) -> None:
+        self._take_back(
+            NoResponse("stopped without a response", can_retry=is_repeatable(self._head))
+        )
+
+    def _take_back(self, error: NoResponse) -> None:
+        ProxyRequest(self._channel, self._head, self._proxy, self._frontend).take_over(error)
+
+    def _stop_timeout(self) -> None:
+        if self._timeout is not None:
+            self._timeout.close()
