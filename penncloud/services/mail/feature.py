@@ -28,7 +28,12 @@ from penncloud.services.mail.authentication.sts_policies import POLICIES_ROW
 from penncloud.services.mail.backups.references import MailReferences
 from penncloud.services.mail.backups.restoring import MailRestore
 from penncloud.services.mail.bulk_changes import BulkChanges
-from penncloud.services.mail.conversations.lists import GROUPING, Conversations
+from penncloud.services.mail.conversations.lists import (
+    GROUPING,
+    MAX_KEPT_BYTES,
+    Conversations,
+    KeptPages,
+)
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.imports.importer import IMPORT_ROWS, Importer, Observer
@@ -90,6 +95,7 @@ class MailFeature(Feature):
         super().__init__(table)
         self._common = common
         self._environment = environment
+        self._pages = KeptPages(MAX_KEPT_BYTES)
         self.aliases = Aliases(table)
         self.bodies = Bodies(table, environment)
         self.addresses = LocalAddresses(common, self.aliases)
@@ -141,7 +147,7 @@ class MailFeature(Feature):
         return await self._results.find(user, query, limit, after)
 
     def conversations(self, mailbox: Mailbox[Read]) -> Conversations:
-        return Conversations(mailbox, self._common.jobs)
+        return Conversations(mailbox, self._common.jobs, self._pages)
 
     def bulk_changes(self, mailbox: Mailbox[Edit]) -> BulkChanges:
         return BulkChanges(mailbox, self.searcher(mailbox))

@@ -10,8 +10,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from attrs import frozen
+from attrs import field, frozen
 
+from penncloud.platform.cache import Cache
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import (
     Current,
@@ -34,6 +35,7 @@ OWN_MAIL: Final = Kind("mail", "New mail", is_mailed=False)
 SHARED_MAIL: Final = Kind("shared_mail", "New mail in shared mailboxes", is_mailed=False)
 # The newest messages of an inbox, of which the unread ones are notifications.
 MAX_NEW_MAILS: Final = 25
+_KEPT_BYTES: Final = 4 * 1024 * 1024
 
 
 @frozen
@@ -45,6 +47,10 @@ class MailNotifications(Source):
 
     _common: Common
     _shared: SharedMailboxes
+    # By owner and message, with the sender as the message names it.
+    _kept: Cache[tuple[str, MailboxMessage], Notification] = field(
+        factory=lambda: Cache(_KEPT_BYTES), init=False, eq=False
+    )
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
@@ -70,21 +76,29 @@ class MailNotifications(Source):
         return []
 
     async def _new(self, listed: ListedMailbox) -> list[Notification]:
-        messages, _ = await listed.access.mailbox.page(INBOX, limit=MAX_NEW_MAILS)
+        messages = await listed.access.mailbox.unread(_unread(listed), among=MAX_NEW_MAILS)
         # Messages that were moved or imported are not new.
-        new = [
-            each
+        new = {
+            each: self._as_sent(listed, each)
             for each in messages
-            if each.unread and each.entry.added is None and not self._is_notice(each.entry)
-        ]
-        senders = [self._sender(each.entry) for each in new]
-        people = await self._common.people.get_many(each.name for each in senders)
+            if each.entry.added is None and not self._is_notice(each.entry)
+        }
+        people = await self._common.people.get_many(each.actor for each in new.values())
         return [
-            _notification(
-                listed, message, people[sender.name].full_name or sender.label, sender.name
-            )
-            for message, sender in zip(new, senders, strict=True)
+            _notification(listed, message, name, each.actor)
+            if each.actor and (name := people[each.actor].full_name)
+            else each
+            for message, each in new.items()
         ]
+
+    def _as_sent(self, listed: ListedMailbox, message: MailboxMessage) -> Notification:
+        key = listed.access.owner, message
+        found = self._kept.get(key)
+        if found is None:
+            sender = self._sender(message.entry)
+            found = _notification(listed, message, sender.label, sender.name)
+            self._kept.put(key, found, size_bytes=2 * message.memory_bytes)
+        return found
 
     def _is_notice(self, entry: Entry) -> bool:
         """The cloud's own mails repeat other notifications."""

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress, parse_address_list
 from penncloud.services.identity.profiles import Person, Persons
-from penncloud.services.mail.mailbox.cells import Entry
+from penncloud.services.mail.mailbox.cells import SEEN, Entry
 from penncloud.services.mail.mailbox.folders import DRAFTS, SENT
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.sharing.teamwork import ANSWERED_BY, SENT_BY, members_in
@@ -22,6 +22,7 @@ from penncloud.services.mail.sharing.teamwork import ANSWERED_BY, SENT_BY, membe
 _CACHED_FIELDS: Final = 4000
 # A row has no space for more.
 _MAX_RECIPIENTS: Final = 10
+_ONLY_SEEN: Final = frozenset({SEEN})
 
 
 @frozen
@@ -34,14 +35,17 @@ class Correspondents:
     @staticmethod
     async def of(cloud: Cloud, messages: Iterable[MailboxMessage]) -> Correspondents:
         """Read the colleagues in messages, with at most one request."""
-        nobody = Correspondents(Persons(), cloud.cluster.domain)
-        names: list[str] = []
-        for each in messages:
-            is_own = each.folder in (SENT, DRAFTS) or each.entry.reference == "sent"
-            shown = (nobody.sender(each.entry), *(nobody.recipients(each.entry) if is_own else ()))
-            names += (person.name for person in shown)
-            names += members_in(each.flags, SENT_BY) + members_in(each.flags, ANSWERED_BY)
-        return Correspondents(await cloud.people.get_many(names), cloud.cluster.domain)
+        domain = cloud.cluster.domain
+        names = [name for each in messages for name in _colleagues(each, domain)]
+        return Correspondents(await cloud.people.get_many(names), domain)
+
+    def colleagues(self, messages: Iterable[MailboxMessage]) -> tuple[Person, ...]:
+        """Return the people on whom it depends how these messages are shown."""
+        if not self._people:
+            return ()
+        return tuple(
+            [self._people[x] for each in messages for x in _colleagues(each, self._domain)]
+        )
 
     def sender(self, entry: Entry) -> Person:
         return self._person(_sender(entry.sender), is_external=entry.is_external)
@@ -68,6 +72,23 @@ class Correspondents:
         )
 
 
+def _colleagues(message: MailboxMessage, domain: str) -> list[str]:
+    """Return the names of the users whom a list shows with a message."""
+    entry, flags = message.entry, message.flags
+    shown = [] if entry.is_external else [_sender(entry.sender)]
+    if message.folder in (SENT, DRAFTS) or entry.reference == "sent":
+        shown += _recipients(entry.to)
+    names = (
+        [] if flags <= _ONLY_SEEN else members_in(flags, SENT_BY) + members_in(flags, ANSWERED_BY)
+    )
+    for each in shown:
+        user, _, its_domain = each.address.rpartition("@")
+        if its_domain == domain:
+            names.append(user)
+    return names
+
+
+@lru_cache(_CACHED_FIELDS)
 def _sender(text: str) -> NamedAddress:
     """Return the parts of "Name <address>"."""
     name, _, address = text.rpartition(" <")

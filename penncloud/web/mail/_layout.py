@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from attrs import frozen
 
@@ -14,6 +15,7 @@ from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._places import Place, place_of
+from penncloud.web.mail._template_filters import folder_name
 
 
 @frozen
@@ -22,6 +24,38 @@ class ShownMailbox:
 
     place: Place
     folders: list[FolderStatus]
+
+
+class _Link(NamedTuple):
+    """A folder in the list. `target` is empty if messages cannot be moved to it."""
+
+    id: str
+    role: str
+    label: str
+    path: str
+    target: str
+    unread: int
+
+
+class _FolderLinks(NamedTuple):
+    """The folders of the open mailbox, and the inboxes of the others."""
+
+    address: str
+    can_edit: bool
+    groups: str
+    here: tuple[_Link, ...]
+    elsewhere: tuple[_Link, ...]
+
+
+# The `Place.target` and the name of folders.
+_Options = tuple[tuple[str, str], ...]
+
+
+class _Targets(NamedTuple):
+    """Where messages can be moved: in the open mailbox, and in others with their addresses."""
+
+    here: _Options
+    elsewhere: tuple[tuple[str, _Options], ...]
 
 
 class MailPages(Pages):
@@ -51,6 +85,8 @@ class MailPages(Pages):
             "mail_url": place.url,
             "mailboxes": list(shown.values()),
             "folders": shown[place.owner].folders,
+            "folder_links": _folder_links(place, shown, self._context.cluster.domain),
+            "targets": _targets(place, shown, self._context.cluster.domain),
             "is_pane_on": own_overview.has_reading_pane,
             "are_conversations_on": own_overview.shows_conversations,
         }
@@ -62,6 +98,46 @@ class MailPages(Pages):
         frame = await self._frame(request, overview)
         frame["has_reading_pane"] = frame["is_pane_on"]
         return self._context.page(request, template, **frame | values)
+
+
+def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _FolderLinks:
+    can_edit = place.access.can_edit
+
+    def link(at: Place, status: FolderStatus, label: str) -> _Link:
+        folder = status.folder
+        target = place.target(at, folder.id) if can_edit and at.access.can_edit else ""
+        return _Link(
+            folder.id, folder.role, label, at.folder_path(folder.id), target, status.unread
+        )
+
+    here = (
+        link(place, each, folder_name(each.folder))
+        for each in shown[place.owner].folders
+        if each.folder.is_selectable
+    )
+    elsewhere = (
+        link(each.place, each.folders[0], owner if each.place.is_shared else "My mail")
+        for owner, each in shown.items()
+        if owner != place.owner
+    )
+    groups = " ".join(list(shown)[1:])
+    return _FolderLinks(f"{place.owner}@{domain}", can_edit, groups, tuple(here), tuple(elsewhere))
+
+
+def _targets(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _Targets:
+    def options(mailbox: ShownMailbox) -> _Options:
+        return tuple(
+            (place.target(mailbox.place, each.folder.id), folder_name(each.folder))
+            for each in mailbox.folders
+            if each.folder.is_selectable and each.folder.role not in ("drafts", "sent")
+        )
+
+    elsewhere = (
+        (f"{owner}@{domain}", options(each))
+        for owner, each in shown.items()
+        if owner != place.owner and each.place.access.can_edit
+    )
+    return _Targets(options(shown[place.owner]), tuple(elsewhere))
 
 
 def sorted_folders(overview: Overview) -> list[FolderStatus]:

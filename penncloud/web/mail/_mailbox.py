@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
+from functools import partial
+from itertools import chain
+from sys import getsizeof
+from typing import Any
 from urllib.parse import quote
 
 from attrs import frozen
 
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
@@ -25,9 +30,11 @@ from penncloud.services.mail.settings.mail_settings import allows_images, set_al
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.services.mail.upkeep.cleanup import EXPIRE_DAYS
 from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
@@ -35,6 +42,7 @@ from penncloud.web.mail._invitations import review_event
 from penncloud.web.mail._messages import MessageNotFound, MessagePages
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._replies import offers_reply_to_all
+from penncloud.web.mail._template_filters import shown_messages
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5
@@ -42,6 +50,9 @@ _MAX_ANNOUNCED = 5
 _SHOWN_NEIGHBOURS = THREAD_NEIGHBOURS - 1
 # Unread messages of a conversation whose texts are loaded with it.
 MAX_EXPANDED = 10
+_KEPT_LISTS_BYTES = 16 * 1024 * 1024
+# Memory for a folder with its counters and its link.
+_FOLDER_BYTES = 1000
 _POSITION = re.compile("[0-9a-f]{12}/[0-9a-f]{16}")
 # Content security policy of the frame that shows HTML mail. The message cannot run scripts, submit forms or
 # load anything except images and our font. With "allow-same-origin", the script of the page can measure the
@@ -83,16 +94,22 @@ _CUT_NOTICE = (
 
 @frozen
 class _Rows:
-    """A page of a list. `messages` are those whose people it shows, and `older` begins the next page."""
+    """A page of a list, with the HTML of its rows. `older` begins the next page."""
 
-    items: Sequence[MailboxMessage | Conversation]
-    messages: Sequence[MailboxMessage]
+    count: int
+    html: str
     older: str
-    are_grouped: bool = False
+    are_grouped: bool
 
 
 class MailboxPages(MessagePages):
     """Routes for reading mail."""
+
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._lists: RowCache[Hashable, dict[str, Any]] = RowCache(
+            self._cloud.table, _KEPT_LISTS_BYTES, self._cloud.environment.now, _list_bytes
+        )
 
     async def folder(self, request: WebRequest, folder_id: str = INBOX) -> bytes:
         before = request.query.text("before", "")
@@ -101,25 +118,21 @@ class MailboxPages(MessagePages):
         if before and not _POSITION.fullmatch(before):
             raise WebError(400, "Invalid message position.")
         sent = request.query.text("sent", "")
-        overview = await shown_overview(self._mailbox(request))
-        folders = overview.folders
-        folder, frame = _find(folders, folder_id), await self._frame(request, overview)
-        # Drafts are opened one by one, for editing.
-        wants_conversations = frame["are_conversations_on"] and folder_id != DRAFTS
-        rows = await self._rows(
-            request, folders, folder_id, before, are_grouped=wants_conversations
+        place = place_of(request)
+        key = (
+            request.login.name,
+            place.owner,
+            place.access.can_edit,
+            folder_id,
+            before,
+            reader_zone.get(),
         )
+        listed = await self._lists.get(key, partial(self._list, request, folder_id, before))
         span = request.query.text("span", "")
         return self._context.page(
             request,
             "mail/list.html",
-            **frame,
-            has_reading_pane=frame["is_pane_on"] and folder_id != DRAFTS,
-            folder=folder,
-            selection={"folder": folder_id, "last_uid": folder.last_uid},
-            rows=rows,
-            is_being_grouped=wants_conversations and not rows.are_grouped,
-            correspondents=await Correspondents.of(self._cloud, rows.messages),
+            **listed | {"place": place},
             before=before,
             moved_span=span if re.fullmatch("[0-9]+-[0-9]+", span) else "",
             sent=sent,
@@ -130,7 +143,27 @@ class MailboxPages(MessagePages):
             expire_days=EXPIRE_DAYS if folder_id in (JUNK, TRASH) else None,
         )
 
-    async def _rows(
+    async def _list(self, request: WebRequest, folder_id: str, before: str) -> dict[str, Any]:
+        """Return the values of `list.html` that follow from the mailboxes."""
+        overview = await shown_overview(self._mailbox(request))
+        folders = overview.folders
+        folder, frame = _find(folders, folder_id), await self._frame(request, overview)
+        # Drafts are opened one by one, for editing.
+        wants_conversations = frame["are_conversations_on"] and folder_id != DRAFTS
+        items, older, are_grouped = await self._items(
+            request, folders, folder_id, before, are_grouped=wants_conversations
+        )
+        known = await Correspondents.of(self._cloud, chain(*map(shown_messages, items)))
+        render: Any = self._context.templates.globals["message_rows"]
+        return frame | {
+            "has_reading_pane": frame["is_pane_on"] and folder_id != DRAFTS,
+            "folder": folder,
+            "selection": {"folder": folder_id, "last_uid": folder.last_uid},
+            "rows": _Rows(len(items), render(items, frame["mail_url"], known), older, are_grouped),
+            "is_being_grouped": wants_conversations and not are_grouped,
+        }
+
+    async def _items(
         self,
         request: WebRequest,
         folders: list[FolderStatus],
@@ -138,8 +171,8 @@ class MailboxPages(MessagePages):
         before: str,
         *,
         are_grouped: bool,
-    ) -> _Rows:
-        """Return a page of conversations if they are wanted and known, or else of messages."""
+    ) -> tuple[Sequence[MailboxMessage | Conversation], str, bool]:
+        """Return a page of conversations if they are wanted and known, or else of messages, see `_Rows`."""
         mailbox, limit = self._mailbox(request), MESSAGES_PER_PAGE
         if are_grouped:
             with suppress(NotGroupedYet):
@@ -147,10 +180,9 @@ class MailboxPages(MessagePages):
                 found, older = await conversations.page(
                     folders, folder_id, before=before, limit=limit
                 )
-                shown = [each for row in found for each in (row.newest, *row.participants)]
-                return _Rows(found, shown, older, are_grouped=True)
+                return found, older, True
         messages, more = await mailbox.page(folder_id, before=before, limit=limit)
-        return _Rows(messages, messages, messages[-1].position if more and messages else "")
+        return messages, messages[-1].position if more and messages else "", False
 
     async def switch_view(self, request: WebRequest, folder_id: str) -> bytes:
         """List conversations for the user if the field `conversations` is not empty, or else messages."""
@@ -298,6 +330,13 @@ class MailboxPages(MessagePages):
             await request.send(first)
         await request.send_all(bodies.read(entry.id))
         return None
+
+
+def _list_bytes(values: dict[str, Any]) -> int:
+    folders = [each for shown in values["mailboxes"] for each in shown.folders]
+    return getsizeof(values["rows"].html) + sum(
+        _FOLDER_BYTES + getsizeof(x.unseen_deleted) for x in folders
+    )
 
 
 def _find(folders: list[FolderStatus], folder_id: str) -> FolderStatus:

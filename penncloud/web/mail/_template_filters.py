@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import tzinfo
-from functools import lru_cache, partial
-from typing import Any, Final
+from functools import partial
+from typing import Any
 
 from markupsafe import Markup
 
+from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, Folder
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.mail._correspondents import Correspondents
-
-# Rows of mail lists that are kept, because the same page is often shown again. A row has about 1 kB.
-_CACHED_ROWS: Final = 4000
 
 
 def add_filters(context: WebContext) -> None:
@@ -28,30 +24,32 @@ def add_filters(context: WebContext) -> None:
         folder_name=folder_name,
     )
     template: Any = templates.get_template("mail/row.html").module
+    cached: Any = templates.globals["cached"]
 
-    @lru_cache(_CACHED_ROWS)
-    def row(_zone: tzinfo, *arguments: object) -> str:
-        """Render a row. Its time depends on the zone."""
-        return str(template.message_row(*arguments))
+    def row(item: MailboxMessage | Conversation, mail_url: str, *colleagues: Person) -> str:
+        known = Correspondents(Persons({each.name: each for each in colleagues}), cluster.domain)
+        each, conversation = (item.newest, item) if isinstance(item, Conversation) else (item, None)
+        is_outgoing = each.folder in (SENT, DRAFTS)
+        people = known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
+        senders = conversation and [known.sender(x.entry) for x in conversation.participants]
+        deeds = known.done_by(each)
+        return str(template.message_row(each, mail_url, people, deeds, conversation, senders))
 
     def rows(
         items: Sequence[MailboxMessage | Conversation], mail_url: str, known: Correspondents
     ) -> Markup:
-        def render(item: MailboxMessage | Conversation) -> str:
-            each, conversation = (
-                (item.newest, item) if isinstance(item, Conversation) else (item, None)
-            )
-            is_outgoing = each.folder in (SENT, DRAFTS)
-            people = known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
-            senders = conversation and tuple(
-                known.sender(x.entry) for x in conversation.participants
-            )
-            return row(zone, each, mail_url, people, known.done_by(each), conversation, senders)
-
-        zone = reader_zone.get()
-        return Markup("\n".join(map(render, items)))
+        found = [cached(row, x, mail_url, *known.colleagues(shown_messages(x))) for x in items]
+        return Markup("\n".join(found))
 
     templates.globals["message_rows"] = rows
+
+
+def shown_messages(item: MailboxMessage | Conversation) -> Sequence[MailboxMessage]:
+    """Return the messages whose people a row shows."""
+    if isinstance(item, MailboxMessage):
+        return (item,)
+    last = item.participants[-1]
+    return item.participants if last is item.newest else (item.newest, *item.participants)
 
 
 def folder_name(folder: Folder) -> str:

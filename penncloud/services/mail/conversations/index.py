@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, TypeVar
 
@@ -160,9 +160,10 @@ _ALL_BUT_STATE: Final = WHOLE_ROW.starting_with("conversation/")
 
 @frozen
 class OrderPage:
-    """Threads of a folder, the latest first, with their positions."""
+    """Threads of a folder, the latest first, with their positions. `version` is that of `progress`."""
 
     progress: Progress
+    version: int
     threads: list[tuple[str, str]]
 
 
@@ -174,6 +175,7 @@ class _Step:
     last_uids: dict[str, int]
     messages: dict[_Key, _Indexed | None] = field(factory=dict)
     room: int = _OPERATIONS
+    threads: set[str] = field(factory=set)  # of these messages
 
 
 class ConversationIndex:
@@ -182,6 +184,16 @@ class ConversationIndex:
     def __init__(self, mailbox: Mailbox[Read]) -> None:
         self._mailbox = mailbox
         self._row = mailbox.row.index
+        # For each version of the progress that this object has replaced: the next, and the changed threads.
+        self._steps: dict[int, tuple[int, set[str]]] = {}
+
+    def changed_threads(self, old_version: int, new_version: int) -> set[str] | None:
+        """Return the threads that differ between two `OrderPage`s, or None if others have made a step."""
+        version, changed = old_version, set[str]()
+        while version < new_version and version in self._steps:
+            version, threads = self._steps[version]
+            changed |= threads
+        return changed if version == new_version else None
 
     async def exists(self) -> bool:
         return bool(await self._row.read(_STATE))
@@ -192,7 +204,7 @@ class ConversationIndex:
         loaded = await self._row.load([_STATE], [span.first(limit)])
         page = loaded.page(span)
         threads = list(zip(page.values(), page.keys(), strict=True))
-        return OrderPage(loaded[_STATE].value or Progress(), threads)
+        return OrderPage(loaded[_STATE].value or Progress(), loaded[_STATE].version, threads)
 
     async def parts(self, threads: Sequence[str]) -> dict[str, dict[str, Part]]:
         """Return the parts of each thread by folder."""
@@ -219,7 +231,7 @@ class ConversationIndex:
         state = await self._row.read(_STATE)
         old = new = state.value or Progress()
         operations: list[SubOperation] = []
-        is_complete = False
+        is_complete, threads = False, None
         if old.created != _created(folders):
             new, operations = await self._clear(folders)
         else:
@@ -234,9 +246,11 @@ class ConversationIndex:
                     step.version = max(step.version, _modseq(folders))
                     is_complete = await self._read_added(step, wanted)
                 new = Progress(old.created, step.version, step.last_uids)
-                operations = await self._operations(step.messages)
+                operations, threads = await self._operations(step), step.threads
         if operations or new != old:
-            await self._row.mutate([*state.replace(new), *operations])
+            result = await self._row.mutate([*state.replace(new), *operations])
+            if threads is not None:
+                self._steps[state.version] = result.version, threads
         return is_complete
 
     async def _clear(self, folders: Sequence[FolderStatus]) -> tuple[Progress, list[SubOperation]]:
@@ -285,8 +299,9 @@ class ConversationIndex:
             step.last_uids[folder_id] = max(step.last_uids[folder_id], status.last_uid)
         return True
 
-    async def _operations(self, messages: Mapping[_Key, _Indexed | None]) -> list[SubOperation]:
-        """Return the operations after which the index has these messages."""
+    async def _operations(self, step: _Step) -> list[SubOperation]:
+        """Return the operations after which the index has the messages of a step, and note their threads."""
+        messages = step.messages
         if not messages:
             return []
         operations: list[SubOperation] = []
@@ -297,6 +312,7 @@ class ConversationIndex:
         for ((folder_id, _), new), column, old in zip(
             messages.items(), columns, found, strict=True
         ):
+            step.threads.update(each.thread for each in (old, new) if each is not None)
             if old != new:
                 operations.append(_put_or_delete(column, new))
                 for each, sign in ((old, -1), (new, 1)):

@@ -2,6 +2,9 @@
 
 A mailbox gets the index when such a list is first asked for. Then its upkeep continues it, and each list adds
 what has changed since. If that is too much for a request, a job does it, and there is no list until then.
+
+A server keeps the rows of the pages that it has listed. Each change of a message passes through a step of the
+index. So if the request has made all steps since then, it reads only the threads that these have changed.
 """
 
 from __future__ import annotations
@@ -9,12 +12,15 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from functools import cached_property
+from typing import Final, NamedTuple
 
 from attrs import frozen
 
+from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.jobs.queue import JobKind, Jobs
+from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.conversations.index import (
     MESSAGES_PER_STEP,
@@ -37,6 +43,7 @@ GROUPING: Final = JobKind(
 # Messages that a request adds to the index.
 MAX_GROUPED_AT_ONCE: Final = 1000
 MAX_PARTICIPANTS: Final = 3
+MAX_KEPT_BYTES: Final = 8 * 1024 * 1024
 _STEPS_PER_RUN: Final = 200
 # Their messages count only in their own list, and there no others do.
 _APART: Final = frozenset({DRAFTS, JUNK, TRASH})
@@ -49,7 +56,7 @@ class NotGroupedYet(PennCloudError):
         super().__init__("the messages are being grouped into conversations; try again in a moment")
 
 
-@frozen
+@frozen(cache_hash=True)
 class Conversation:
     """A row of a list. `newest`, `unread`, `is_starred` and `has_attachments` concern its folder.
 
@@ -64,12 +71,28 @@ class Conversation:
     has_attachments: bool
     participants: tuple[MailboxMessage, ...]
 
+    @cached_property
+    def memory_bytes(self) -> int:
+        return sum(each.memory_bytes for each in {self.newest, *self.participants})
+
+
+class _KeptPage(NamedTuple):
+    """Rows by their threads, which were read after this version of the index."""
+
+    version: int
+    rows: Mapping[str, Conversation]
+
+
+# By owner, folder and the position before the page.
+KeptPages = Cache[tuple[str, str, str], _KeptPage]
+
 
 class Conversations:
-    """The conversations of one mailbox."""
+    """The conversations of one mailbox. Only `page` uses `kept`."""
 
-    def __init__(self, mailbox: Mailbox[Read], jobs: Jobs) -> None:
+    def __init__(self, mailbox: Mailbox[Read], jobs: Jobs, kept: KeptPages | None = None) -> None:
         self._mailbox = mailbox
+        self._kept: KeptPages = Cache(0) if kept is None else kept
         self._jobs = jobs
         self._index = ConversationIndex(mailbox)
 
@@ -82,26 +105,51 @@ class Conversations:
         """
         find_folder([each.folder for each in folders], folder_id)
         order = await self._current_order(folders, folder_id, before, limit + 1)
-        listed = order.threads[:limit]
-        threads = await self._index.parts([thread for thread, _ in listed])
+        listed = [thread for thread, _ in order.threads[:limit]]
         deleted = next(each.unseen_deleted for each in folders if each.folder.id == folder_id)
+        counted = {each.folder.id for each in folders} - _APART
+        if folder_id in _APART:
+            counted = {folder_id}
+        key, basis = (self._mailbox.name, folder_id, before), (order.progress.created, counted)
+        # The index knows no marks as deleted, so rows with their effect are not kept.
+        known = {} if deleted else self._unchanged(self._kept.get(key, basis), order)
+        known |= await self._read(
+            [x for x in listed if x not in known], folder_id, counted, deleted
+        )
+        rows = {thread: known[thread] for thread in listed if thread in known}
+        if not deleted:
+            size_bytes = len(before) + sum([each.memory_bytes for each in rows.values()])
+            self._kept.put(key, _KeptPage(order.version, rows), basis, size_bytes=size_bytes)
+        return list(rows.values()), order.threads[limit - 1][1] if order.threads[limit:] else ""
+
+    def _unchanged(self, kept: _KeptPage | None, order: OrderPage) -> dict[str, Conversation]:
+        changed = None if kept is None else self._index.changed_threads(kept.version, order.version)
+        if kept is None or changed is None:
+            return {}
+        return {thread: row for thread, row in kept.rows.items() if thread not in changed}
+
+    async def _read(
+        self, listed: Sequence[str], folder_id: str, counted: set[str], deleted: Sequence[int]
+    ) -> dict[str, Conversation]:
+        """Return the rows of threads, with their messages in the `counted` folders."""
+        threads = await self._index.parts(listed)
         for thread, parts in threads.items():
             if deleted and (part := parts.get(folder_id)) and part.unread:
                 count = await self._count_among(deleted, folder_id, thread, part)
                 part.unread = max(0, part.unread - count)
-        counted = {each.folder.id for each in folders} - _APART
-        if folder_id in _APART:
-            counted = {folder_id}
         # What has been removed since the order was read is left out.
-        found = [
-            {name: part for name, part in parts.items() if name in counted}
-            for parts in threads.values()
+        found = {
+            thread: {name: part for name, part in parts.items() if name in counted}
+            for thread, parts in threads.items()
             if folder_id in parts
-        ]
-        shown = {place for parts in found for place in _shown_places(parts, folder_id)}
-        messages = await self._mailbox.listed(sorted(shown))
-        rows = (_conversation(parts, folder_id, messages) for parts in found)
-        return list(filter(None, rows)), listed[-1][1] if len(order.threads) > limit else ""
+        }
+        places = {thread: _shown_places(parts, folder_id) for thread, parts in found.items()}
+        messages = await self._mailbox.listed(sorted({x for each in places.values() for x in each}))
+        return {
+            thread: row
+            for thread, parts in found.items()
+            if (row := _conversation(parts, folder_id, *map(messages.get, places[thread])))
+        }
 
     async def _count_among(
         self, uids: Sequence[int], folder_id: str, thread: str, part: Part
@@ -130,6 +178,8 @@ class Conversations:
                 order, is_current = await self._index.page(folder_id, before, limit), True
             if leaves_work or not is_current:
                 await self._request_job()
+        if leaves_work or not is_current:
+            valid_until(0)  # The next request has to continue, also if the store is full now.
         if not (wanted and is_current):
             raise NotGroupedYet
         return order
@@ -187,14 +237,16 @@ def _shown_places(parts: Mapping[str, Part], folder_id: str) -> list[tuple[str, 
 
 
 def _conversation(
-    parts: Mapping[str, Part], folder_id: str, messages: Mapping[tuple[str, str], MailboxMessage]
+    parts: Mapping[str, Part],
+    folder_id: str,
+    newest: MailboxMessage | None,
+    *participants: MailboxMessage | None,
 ) -> Conversation | None:
-    newest, *participants = map(messages.get, _shown_places(parts, folder_id))
     if newest is None:
         return None
     # Mail to oneself, or to one's group, is in Sent and in the inbox.
-    members = _members(parts)
-    copies = len(members) - len({member.body for member, _ in members})
+    bodies = [member.body for part in parts.values() for member in part.newest]
+    copies = len(bodies) - len(set(bodies))
     own = parts[folder_id]
     return Conversation(
         newest,

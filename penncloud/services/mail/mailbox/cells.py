@@ -154,6 +154,7 @@ def reference_kind(text: str) -> ReferenceKind:
 
 
 _MESSAGE: Final = Codec("flags, a line break, `Entry` as JSON", _encode_message, _decode_message)
+_FLAGS: Final = Codec("flags", _encode_flags, _decode_first_line)
 
 FORMAT_VERSION: Final = "2"
 MAILBOX_ROWS: Final = RowKind(
@@ -222,12 +223,15 @@ CHANGES: Final = ChangeLog(
 _views = Layout().columns
 MESSAGE_FLAGS: Final = _views(
     "message/FOLDER/UID",
-    Codec("flags", _encode_flags, _decode_first_line),
+    _FLAGS,
     "the flags in a truncated value, or `CUT_OFF`",
     key=(TEXT, HEX),
 )
 BY_POSITION: Final = _views(
     "dated/FOLDER/POSITION", _MESSAGE, "a message by its `position_of`", key=(TEXT, TEXT)
+)
+FLAGS_BY_POSITION: Final = Layout().columns(
+    "dated/FOLDER/POSITION", _FLAGS, "only its flags", key=(TEXT, TEXT)
 )
 ALL_COUNTERS: Final = _views("folders/FOLDER/NAME", COUNTER, "any counter", key=(TEXT, TEXT))
 

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Final, Generic, TypeVar
 
+import msgspec
 from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -22,6 +23,7 @@ from penncloud.services.mail.mailbox.cells import (
     DELETED,
     DRAFT,
     FLAGGED,
+    FLAGS_BY_POSITION,
     FOLDERS,
     FORWARDED,
     MAX_UID,
@@ -54,12 +56,14 @@ from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Subscription
 
+_MESSAGES_PER_PAGE: Final = 50
 _MESSAGES_PER_READ: Final = 200
 # Part of a message's cell that contains the flags, unless there are very many.
 _FLAGS_BYTES: Final = 100
 FIRST_FLAGS_PAGE: Final = 20
 # Unread messages are searched among the newest ones.
-_PAGES_SEARCHED_FOR_UNREAD: Final = 10
+_SEARCHED_FOR_UNREAD: Final = 500
+_MESSAGE_OBJECTS_BYTES: Final = 600
 
 _V = TypeVar("_V")
 
@@ -101,7 +105,7 @@ class Overview:
     groups: Sequence[str]
 
 
-@frozen
+@frozen(cache_hash=True)
 class MailboxMessage:
     """A message in a folder."""
 
@@ -139,6 +143,12 @@ class MailboxMessage:
         """Why the message was delivered to Junk, while it is there."""
         value = self.entry.junk_reason.replace("\r\n", "")
         return decode_text(value.encode()) if self.folder == JUNK else ""
+
+    @property
+    def memory_bytes(self) -> int:
+        """An estimate, for caches."""
+        texts = len(msgspec.json.encode(self.entry)) + sum(map(len, self.flags))
+        return _MESSAGE_OBJECTS_BYTES + 2 * texts
 
     @property
     def position(self) -> str:
@@ -292,16 +302,20 @@ class Mailbox(Generic[Checked]):
                 found.setdefault(folder_id, []).append(uid)
         return found
 
-    async def unread(self, limit: int) -> list[MailboxMessage]:
-        """Return the newest unread messages of the inbox."""
+    async def unread(self, limit: int, among: int = _SEARCHED_FOR_UNREAD) -> list[MailboxMessage]:
+        """Return the newest unread messages among the newest ones of the inbox. Mostly they are the first."""
         found: list[MailboxMessage] = []
-        before = ""
-        for _ in range(_PAGES_SEARCHED_FOR_UNREAD):
-            messages, more = await self.page(INBOX, before=before)
-            found += [each for each in messages if each.unread]
-            if len(found) >= limit or not more:
+        dated, last, size = FLAGS_BY_POSITION.under(INBOX), None, limit
+        while len(found) < limit and among > 0:
+            page = await self.row.page(dated.before(last), min(size, among), reverse=True)
+            found += (
+                _message(INBOX, uid_at(each.key), BY_POSITION.decode(each.cell))
+                for each in page
+                if is_unread(each.value)
+            )
+            if not page.more:
                 break
-            before = messages[-1].position
+            last, among, size = page[-1], among - len(page), max(_MESSAGES_PER_PAGE, 2 * size)
         return found[:limit]
 
     async def all(self, folder_id: str) -> AsyncIterator[MailboxMessage]:
@@ -405,9 +419,13 @@ class Mailbox(Generic[Checked]):
 
     async def modseq(self, folder_id: str) -> int | None:
         """Return the modification sequence of a folder, or None if it is deleted or was never changed."""
+        return (await self.modseq_and_last_uid(folder_id))[0]
+
+    async def modseq_and_last_uid(self, folder_id: str) -> tuple[int | None, int]:
+        """Return `modseq` and the largest UID that was ever used, with one read."""
         counters = counters_of(folder_id)
         slots = await self.row.read_many([counters.last_uid, counters.messages, counters.unseen])
-        return max(each.version for each in slots) or None
+        return max(each.version for each in slots) or None, slots[0].value_or(0)
 
     async def is_unchanged(self, folder_id: str, since: int) -> bool:
         """Return whether the folder is known to have no change after a modification sequence."""
