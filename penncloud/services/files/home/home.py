@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -387,6 +388,15 @@ class Home:
         except BaseException:
             await upload.abort()
             raise
+
+    def unread_creation(
+        self, path: tuple[str, ...], content: bytes
+    ) -> Callable[..., Awaitable[Entry | None]] | None:
+        """Return `Uploads.create_unread` for a file, to be called with options, if it is worth trying."""
+        hint = self._trees.memory.hints.upload(self._user, path)
+        if hint is None or len(content) > INLINE_BYTES:
+            return None
+        return partial(Uploads(self._own).create_unread, hint, path[-1], content)
 
     async def move(
         self,

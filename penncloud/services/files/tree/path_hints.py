@@ -2,6 +2,7 @@
 
 The column of an entry contains the id of its folder, so a path can be read in one request only if these ids
 are guessed. A hint only chooses which cells are read, so a wrong one does not change the result.
+An `UploadHint` is verified by the conditions of the mutation that relies on it.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import Final, TypeVar
 import msgspec
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
-from penncloud.services.files.tree.entries import Entry, Kind
+from penncloud.services.files.tree.entries import Entry, Folder, Kind
+from penncloud.store.table import SubOperation
 
 # For each kind of hint, so that many files do not displace the folders.
 MAX_HINTS: Final = 10_000
@@ -48,14 +50,36 @@ class OwnerHint(msgspec.Struct, frozen=True, gc=False):
     has_quota: bool = False
 
 
+class UploadHint(msgspec.Struct, frozen=True):
+    """A folder that has got a new file. While `conditions` hold, any free name in it can be taken."""
+
+    folder: Folder
+    conditions: tuple[SubOperation, ...]
+
+
 class PathHints:
-    """The hints for all trees. Only hashes of keys are kept: a collision is just a wrong hint."""
+    """The hints for all trees. Most have only a hash as their key: a collision is just a wrong hint."""
 
     def __init__(self, max_hints: int = MAX_HINTS) -> None:
         self._folders: Cache[int, Hint] = Cache(max_hints * ENTRY_BYTES)
         self._files: Cache[int, Hint] = Cache(max_hints * ENTRY_BYTES)
         self._places: Cache[int, tuple[str, str]] = Cache(max_hints * ENTRY_BYTES)
         self._owners: Cache[int, OwnerHint] = Cache(max_hints * ENTRY_BYTES)
+        self._uploads: Cache[tuple[str, tuple[str, ...]], UploadHint] = Cache(
+            max_hints * ENTRY_BYTES
+        )
+
+    def upload(self, owner: str, path: tuple[str, ...]) -> UploadHint | None:
+        """Return the hint for the folder of a file, unless the file is known to exist."""
+        hint = self._uploads.get((owner, path[:-1]))
+        return None if hint is None or self.entry(owner, hint.folder.id, path[-1]) else hint
+
+    def set_upload(self, owner: str, hint: UploadHint) -> None:
+        folder = hint.folder
+        self._uploads.put((owner, folder.names), hint, size_bytes=ENTRY_BYTES * (1 + folder.depth))
+
+    def discard_upload(self, owner: str, folder: Folder) -> None:
+        self._uploads.discard((owner, folder.names))
 
     def owner(self, owner: str) -> OwnerHint:
         return self._owners.get(hash(owner)) or OwnerHint()

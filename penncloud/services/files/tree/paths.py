@@ -194,7 +194,7 @@ class PathReader:
     """Loads paths for one request. `grants` and `quotas` read through `table`."""
 
     _table: ReadAhead
-    _hints: PathHints
+    hints: PathHints
     _grants: Grants
     _quotas: Quotas
     # The arguments of `read` for what is loaded, and the generation of the table in which it was.
@@ -222,7 +222,7 @@ class PathReader:
             await self._table.load(row, [TREE, MOUNTS[shared]], {})
         else:
             if folder_id == ROOT and names:
-                guess = self._hints.entry(user, ROOT, names[0])
+                guess = self.hints.entry(user, ROOT, names[0])
             own = self._read(user, folder_id, names, needs)
             folder_id, names = "", names[1:]
             if guess is not None and guess.owner:
@@ -239,7 +239,7 @@ class PathReader:
 
     def remember(self, owner: str, entry: Entry) -> None:
         """Note an entry that the request has written."""
-        self._hints.remember(owner, entry)
+        self.hints.remember(owner, entry)
 
     def forget(self) -> None:
         """Drop what was loaded, because time passes."""
@@ -252,7 +252,7 @@ class PathReader:
     async def _with_owner(self, user: str, path: Coroutine[Any, Any, str]) -> str:
         """Load the path of an upload and its owner; at the same time only if both need a request."""
         has_account = self._table.slot(USER_ROWS.open(self._table, user), ACCOUNT)
-        if not has_account or self._hints.owner(user).has_quota:
+        if not has_account or self.hints.owner(user).has_quota:
             return (await both(path, self._read_owner(user, UPLOAD)))[0]
         shared = await path
         await self._read_owner(user, UPLOAD)
@@ -277,7 +277,7 @@ class PathReader:
 
     async def _read_owner(self, owner: str, needs: Needs) -> None:
         """Load the account or group of an owner, and for an upload what its other features use."""
-        table, hint = self._table, self._hints.owner(owner)
+        table, hint = self._table, self.hints.owner(owner)
         table.keep(USER_ROWS.open(table, owner))
         table.keep(GROUP_ROW.open(table))
         reads: list[Coroutine[Any, Any, object]] = [find_account(table, owner)]
@@ -288,7 +288,7 @@ class PathReader:
             reads += (table.load(Row(table, row), [USED], {}) for row in sorted(rows))
         account, *_ = await gather(reads)
         has_quota = await self._quotas.quota(owner) > 0
-        self._hints.set_owner(owner, OwnerHint(account is None, has_quota))
+        self.hints.set_owner(owner, OwnerHint(account is None, has_quota))
 
     async def _read_chunk(self, blob_id: str) -> None:
         row = CHUNK_ROWS.open(self._table, blob_id, "0")
@@ -317,7 +317,7 @@ class PathReader:
             shared, columns, spans = share[0], columns + share[1], (share[2],)
         generation = self._table.generation
         for attempt in range(_MAX_REQUESTS):
-            plan = _Plan(owner, self._table, row, self._hints, needs, [*columns], [*spans])
+            plan = _Plan(owner, self._table, row, self.hints, needs, [*columns], [*spans])
             needs_nodes = needs.is_change or bool(shared)
             place = plan.ascend(folder_id or shared)
             if folder_id:
@@ -339,5 +339,5 @@ class PathReader:
         for number, each in enumerate(members or ()):
             if number >= _HINTED_MEMBERS and not each.value.is_folder:
                 break
-            self._hints.remember(owner, each.value)
+            self.hints.remember(owner, each.value)
         return plan.shared

@@ -31,7 +31,7 @@ class Root:
         """Return the path of a resource, given its address without host. Raises WebError."""
         if b"#" in address:
             raise WebError(400, "The address contains a fragment.")
-        root = _names(self.address.encode())
+        root = _root_names(self.address)
         names = _names(address.partition(b"?")[0])
         if names[: len(root)] != root:
             raise WebError(404, "There is no file or folder at this address.")
@@ -72,6 +72,11 @@ class Root:
 @lru_cache(100)
 def _encode(path: Path) -> str:
     return "".join(f"/{quote(name, safe='')}" for name in path)
+
+
+@lru_cache(100)
+def _root_names(address: str) -> Path:
+    return _names(address.encode())
 
 
 def _names(address: bytes) -> Path:

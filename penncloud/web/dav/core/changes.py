@@ -26,6 +26,10 @@ async def put(call: Call) -> bytes:
     request = call.request
     if request.getHeader("content-range") is not None:
         raise WebError(400, "Only whole files can be uploaded.")
+    is_plain = call.path and is_small(request) and not call.tree.is_conditional
+    if is_plain and (created := await call.tree.write_new(call.path, request.data)):
+        call.tree.add_headers(created)
+        return respond(request, 201)
 
     async def pieces(target: Target[Resource]) -> AsyncIterator[bytes]:
         async for piece in request.body:

@@ -147,6 +147,13 @@ class ResourceTree(ABC, Generic[R]):
         """Store a content. Without `overwrite`, it may only replace `target.existing` as that was read."""
         raise NotImplementedError
 
+    async def write_new(self, path: Path, content: bytes) -> R | None:
+        """Create a resource if the write itself can check that the path is free and not locked.
+
+        After None, the core checks everything and calls `write`.
+        """
+        return None
+
     async def create_collection(self, target: Target[R]) -> R:
         raise NotImplementedError
 

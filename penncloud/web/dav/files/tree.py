@@ -194,6 +194,19 @@ class DavFiles(ResourceTree[File]):
 
         return await self.write_with(create, checksum, target, overwrite)
 
+    async def write_new(self, path: Path, content: bytes) -> File | None:
+        create = self.home.unread_creation(path, content)
+        if create is None:
+            return None
+        checksum, times = Checksum(self.request.getHeader("oc-checksum")), Times.of(self.request)
+        checksum.update(content)
+        checksum.check()
+        entry = await create(modified=times.modified, created=times.created, checksum=checksum.text)
+        if entry is None:
+            return None
+        times.confirm(self.request)
+        return File.at(path, entry)
+
     async def write_with(
         self,
         create: Callable[..., Awaitable[Entry]],
