@@ -347,6 +347,9 @@ class Blobs:
         stop = ref.size if length is None else min(ref.size, offset + length)
         if offset >= stop:
             return
+        if stop <= ref.chunk_bytes and not ref.parts_bytes:  # There is nothing to read in advance.
+            yield (await self._read_chunk(ref, 0))[offset:stop]
+            return
         chunks = _chunks_between(await self._parts(ref), offset, stop)
         reads: deque[tuple[slice, Deferred[bytes]]] = deque()
         limit = 1

@@ -25,6 +25,8 @@ _SANDBOX: Final = (
     "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 )
 _ONE_RANGE: Final = re.compile(r"bytes=[ ,]*([0-9]{0,39})-([0-9]{0,39})[ ,]*", re.IGNORECASE)
+# Some clients misread percent signs and backslashes (RFC 6266, appendix D).
+_NOT_PLAIN: Final = re.compile(r'[^ -~]|["\\%]')
 # Allowed besides letters and digits (RFC 8187, attr-char).
 _ATTR_CHARS: Final = "!#$&+-.^_`|~"
 
@@ -148,10 +150,6 @@ def is_unmodified(if_range: str | None, etag: str, modified: float) -> bool:
 
 def disposition(kind: str, name: str) -> str:
     """Return a Content-Disposition header (RFC 6266), with an ASCII name for old clients."""
-    plain = "".join(
-        character if character.isascii() and character.isprintable() else "_" for character in name
-    )
-    # Some clients misread percent signs and backslashes (RFC 6266, appendix D).
-    plain = re.sub(r'["\\%]', "_", plain)
+    plain = _NOT_PLAIN.sub("_", name)
     extended = quote(name, safe=_ATTR_CHARS)
     return f"{kind}; filename=\"{plain}\"; filename*=UTF-8''{extended}"
