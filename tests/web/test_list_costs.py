@@ -150,6 +150,39 @@ class FileListTests(CostCase):
         await self.check_costs(15, 150)
 
 
+class GivenSharesTests(CostCase):
+    async def add(self, number):
+        home, shares = self.cloud.files.home("ann"), self.cloud.files.shares("ann")
+        if not number:
+            await self.cloud.accounts.create("bob", PASSWORD)
+            self.small, self.many = [await home.create_folder(ROOT, x) for x in ("small", "many")]
+        file = await home.create_file(
+            (self.many if number else self.small).id, f"{number}.txt", b"x"
+        )
+        await shares.share(file, "bob", can_edit=False)
+        await shares.create_link(file)
+
+    async def costs(self, size):
+        await super().costs(size)  # A `RowCache` hits from its third call on.
+        return await super().costs(size)
+
+    async def requests(self):
+        types = f"<d:propfind {NAMESPACES}><d:prop><oc:share-types/></d:prop></d:propfind>"
+        return {
+            "app": (">3</oc:share-type>", "PROPFIND", f"{FILES}/small", types),
+            "page": ('"is_shared":true', "GET", f"/file/list?folder={self.small.id}"),
+        }
+
+    async def test_costs(self):
+        await self.check_costs(25, 75)
+
+    async def test_end_of_a_share_is_shown_at_once(self):
+        await self.costs(25)
+        await self.cloud.files.shares("ann").delete_all()
+        for shared, *request in (await self.requests()).values():
+            self.assertNotIn(shared, await self.send(*request))
+
+
 class ReceivedSharesTests(CostCase):
     """Listings check the rights, which are stored with their owners. So each owner has a cost there."""
 

@@ -35,6 +35,7 @@ from penncloud.services.files.shares.links import (
 )
 from penncloud.services.files.shares.share_options import UNCHANGED, Options
 from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
+from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, Item
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.identity.grants import NO_TERMS, Terms
@@ -150,8 +151,10 @@ class Sharing:
         teams = await self._files.home(user).teams.all()
         return [self._own(user), *(self._of_team(each) for each in teams if each.can_edit)]
 
-    async def shares(self, origins: Sequence[Origin]) -> list[Given[Share]]:
-        found = zip(origins, await gather(each.shares.grants() for each in origins), strict=True)
+    async def shares(self, origins: Sequence[Origin], entry_id: str = "") -> list[Given[Share]]:
+        found = zip(
+            origins, await gather(each.shares.grants(entry_id) for each in origins), strict=True
+        )
         return [Given(origin, each) for origin, shares in found for each in shares]
 
     async def links(self, origins: Sequence[Origin]) -> list[Given[Link]]:
@@ -164,7 +167,9 @@ class Sharing:
 
     async def find_share(self, user: str, share_id: str) -> Given[Share]:
         """Return a share that a user can change. Raises NoSuchShare."""
-        for given in await self.shares(await self.origins(user)):
+        entry_id = share_id.partition(":")[0]
+        origins = await self.origins(user) if is_id(entry_id) else []
+        for given in await self.shares(origins, entry_id):
             if given.id == share_id:
                 return given
         raise NoSuchShare("this share does not exist")
@@ -259,7 +264,7 @@ class Sharing:
         origin, stored = await self.origin(user, entry)
         members = {name: await self._check_recipient(user, origin, stored, name) for name in names}
         now = self._common.environment.now()
-        old = {x.user: x.terms for x in await origin.shares.grants() if x.entry_id == stored.id}
+        old = {x.user: x.terms for x in await origin.shares.grants(stored.id)}
 
         async def change(terms: Terms) -> Terms:
             expires = terms.expires

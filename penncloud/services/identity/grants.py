@@ -329,9 +329,10 @@ class Grants:
         """Return whether a grant to a user, or to one of the user's groups, gives its right at present."""
         return user not in grant.makers and not grant.terms.has_expired(self._environment.now())
 
-    async def given(self, feature: str, owner: str) -> list[Grant]:
-        """Return the grants of an owner, also expired ones."""
-        return await self._scan_with_limits(feature, owner, "")
+    async def given(self, feature: str, owner: str, item: str = "") -> list[Grant]:
+        """Return the grants of an owner, or only those of an item, also expired ones."""
+        grants = await self._scan_with_limits(feature, owner, item)
+        return [each for each in grants if each.item == item] if item else grants
 
     async def given_as_stored(self, feature: str, owner: str) -> list[Grant]:
         """Like `given`, without the limits that version 0.4 has dropped. This can be read ahead."""

@@ -164,7 +164,7 @@ class ShareDialog(FilePages):
     async def _access(self, user: str, entry: Entry) -> dict[str, Any]:
         """Return who has access to an entry that the user may share. Raises NotYours."""
         origin, stored = await self._cloud.sharing.origin(user, entry)
-        grants = [each for each in await origin.shares.grants() if each.entry_id == stored.id]
+        grants = await origin.shares.grants(stored.id)
         links = [each for each in await origin.shares.links() if each.entry_id == stored.id]
         links = await gather(with_limits(self._cloud.table, each) for each in links)
         group, now = origin.team.group if origin.team else None, self._context.environment.now()

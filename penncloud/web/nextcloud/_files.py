@@ -16,12 +16,14 @@ from attrs import evolve
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Path
 from penncloud.services.base.restoration import get_restore_id
+from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.photo_sizes import Size
 from penncloud.services.files.home.favourites import is_shared
 from penncloud.services.files.shares.links import LINKS
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.tree.rows import FILES
+from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import INLINE_GRANTS
 from penncloud.services.identity.profiles import Persons
@@ -108,6 +110,21 @@ def _settable(name: str, value: Callable[[File, SyncedFiles], str | None]) -> Pr
         return computed
 
     return _property(either) if name in (_SHAREES, _PHOTO_SIZE) else _common(either)
+
+
+async def _all_recipients(tree: Tree[Read]) -> Mapping[str, Sequence[tuple[int, str]]]:
+    grants, links = await both(
+        tree.storage.grants.given_as_stored(FILES, tree.user), Shares(tree).links()
+    )
+    recipients: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
+    for grant in grants:
+        if grant.terms.has_expired(tree.now()):
+            continue
+        kind = WITH_GROUP if grant.is_group else WITH_USER
+        recipients[grant.item].append((kind, grant.grantee))
+    for entry_id in {link.entry_id for link in links}:
+        recipients[entry_id].append((BY_LINK, ""))
+    return recipients
 
 
 def _recipients(file: File, tree: SyncedFiles) -> Sequence[tuple[int, str]]:
@@ -217,6 +234,11 @@ class SyncedFiles(DavFiles):
     people: Persons = Persons()
     _is_prepared = False
 
+    def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
+        if self.files.trees.memory.summaries.is_kept(self.user):
+            names -= {_SHARE_TYPES, _SHAREES}
+        super().expect_listing(names, has_members=has_members)
+
     def add_headers(self, resource: File) -> None:
         super().add_headers(resource)
         self.request.setHeader("oc-etag", f'"{resource.etag}"')
@@ -262,18 +284,7 @@ class SyncedFiles(DavFiles):
         if resources and (first := resources[0].entry).is_in_team_folder:
             team = await self.home.team_of(first.id if first.is_folder else first.folder)
         tree = self.files.tree(team.group.name if team else self.user)
-        grants, links = await both(
-            tree.storage.grants.given_as_stored(FILES, tree.user), Shares(tree).links()
-        )
-        recipients: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
-        for grant in grants:
-            if grant.terms.has_expired(self.cloud.environment.now()):
-                continue
-            kind = WITH_GROUP if grant.is_group else WITH_USER
-            recipients[grant.item].append((kind, grant.grantee))
-        for entry_id in {link.entry_id for link in links}:
-            recipients[entry_id].append((BY_LINK, ""))
-        self.recipients = recipients
+        self.recipients = await self.files.trees.memory.summaries.get(tree, _all_recipients)
 
     async def _read_restore_id(self) -> None:
         self.restore_id = await get_restore_id(self.cloud.table)

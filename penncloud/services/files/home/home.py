@@ -25,6 +25,7 @@ from penncloud.services.files.home.teams import Team, Teams
 from penncloud.services.files.home.transfers import Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload
+from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import find_aside
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -143,7 +144,8 @@ class Home:
     async def shared_ids(self, folder_id: str) -> frozenset[str]:
         """Return `Shares.shared_ids` of the team folder in which a folder is, or else of the user."""
         team = await self.team_of(folder_id)
-        return await self._trees.shares(team.group.name if team else self._user).shared_ids()
+        tree = team.place.tree if team else self._own
+        return await self._trees.memory.summaries.get(tree, _shared_ids)
 
     async def usage(self, folder_id: str) -> Usage:
         """Return the quota of the user who owns a folder, and what is used of it."""
@@ -525,6 +527,10 @@ class Home:
         except NoSuchEntry:
             return None
         return place.seen_in_root(await place.tree.with_size(original), entry.name)
+
+
+async def _shared_ids(tree: Tree[Read]) -> frozenset[str]:
+    return await Shares(tree).shared_ids()
 
 
 def share_of(entry: Entry) -> str:

@@ -16,6 +16,7 @@ from penncloud.services.common import Common
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.shares.shared_entries import SharedEntries
 from penncloud.services.files.shares.shares import Shares
+from penncloud.services.files.shares.summaries import ShareSummaries
 from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.path_hints import PathHints
 from penncloud.services.files.tree.paths import PathReader
@@ -34,6 +35,7 @@ class Memory:
 
     names: NameSearch
     shared_etags: RowCache[Hashable, Mapping[str, str]]
+    summaries: ShareSummaries
     shared_entries: SharedEntries = field(factory=SharedEntries)
     hints: PathHints = field(factory=PathHints)
 
@@ -58,9 +60,9 @@ class Trees:
         etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
             table, MAX_ETAG_BYTES, environment.now, lambda found: _ETAG_BYTES * len(found)
         )
+        storage = Storage(common, saves, table, blobs, common.grants, common.quotas)
         return cls(
-            Storage(common, saves, table, blobs, common.grants, common.quotas),
-            Memory(NameSearch(environment.run_in_thread), etags),
+            storage, Memory(NameSearch(environment.run_in_thread), etags, ShareSummaries(storage))
         )
 
     def for_request(self, account: Account | None = None) -> Trees:

@@ -114,11 +114,11 @@ class Shares(Generic[Checked]):
         self._environment = tree.environment
         self._grants = tree.storage.grants
 
-    async def grants(self) -> list[Share]:
-        """Return the owner's shares, including expired ones."""
+    async def grants(self, entry_id: str = "") -> list[Share]:
+        """Return the owner's shares, or only those of an entry, including expired ones."""
         return [
             Share(each.item, each.grantee, each.is_group, each.can_edit, each.created, each.terms)
-            for each in await self._grants.given(FILES, self._owner)
+            for each in await self._grants.given(FILES, self._owner, entry_id)
         ]
 
     async def right(self, entry_id: str, user: str) -> Right:
@@ -127,7 +127,7 @@ class Shares(Generic[Checked]):
 
     async def shared_since(self, entry_id: str, user: str) -> float:
         """Return the Unix time of the oldest grant that gives a user an entry; infinity without one."""
-        grants = [each for each in await self.grants() if each.entry_id == entry_id]
+        grants = await self.grants(entry_id)
         grants = [each for each in grants if not each.terms.has_expired(self._environment.now())]
         times = [each.created for each in grants if user in await self._users(each.user)]
         return min(times, default=math.inf)
