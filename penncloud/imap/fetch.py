@@ -202,6 +202,7 @@ class MessageReader:
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
         self._indexes: Cache[tuple[str, bytes, bool], MessageIndex] = Cache(max_bytes)
+        self._envelopes: Cache[str, bytes] = Cache(max_bytes // 2)  # by `Entry.fields`
         self._holding: WeakValueDictionary[str, DeferredSemaphore] = WeakValueDictionary()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 
@@ -233,6 +234,16 @@ class MessageReader:
         if end == len(head) < size:
             return await self.read(entry, 0, (await self.index(entry)).text_start)
         return head[:end]
+
+    async def envelope(self, entry: Entry) -> bytes:
+        """Return the ENVELOPE. Phones ask for those of the newest messages again and again."""
+        found = self._envelopes.get(entry.fields)
+        if found is None:
+            header = await self.header(entry, LISTED_FIELDS)
+            found = await self.compute(lambda data: envelope(parse_headers(data)[0]), header)
+            if entry.fields:
+                self._envelopes.put(entry.fields, found, size_bytes=len(header) + len(found))
+        return found
 
     async def compute(self, function: Callable[[bytes], _T], data: bytes) -> _T:
         """Return the result of a function of a message or part, without holding up other sessions."""
@@ -276,21 +287,26 @@ class FetchedMessage:
         assert self._entry is not None
         return self._entry
 
-    async def values(self, items: list[Item]) -> AsyncIterator[bytes]:
-        """Yield the values of the items in pieces. Raises NoSuchMessage, Refused."""
+    async def response(self, number: int, items: list[Item]) -> AsyncIterator[bytes]:
+        """Yield the response with these items in pieces. Raises NoSuchMessage, Refused."""
+        held = b"* %d FETCH (" % number
         for position, item in enumerate(items):
-            yield (b" " if position else b"") + item.name.encode() + b" "
+            held += (b" %b " if position else b"%b ") % item.name.encode()
             if item.section is None:
-                yield await self._simple_value(item.name)
-            elif item.name.startswith("BINARY"):
+                held += await self._simple_value(item.name)
+                continue
+            yield held
+            held = b""
+            if item.name.startswith("BINARY"):
                 for piece in await self._binary_value(item, item.section):
                     yield piece
             else:
                 async for piece in self._section_value(item, item.section):
                     yield piece
+        yield held + b")\r\n"
 
     async def check_encodings(self, items: list[Item]) -> None:
-        """Raise Refused if `values` would, because a response cannot be interrupted."""
+        """Raise Refused if `response` would, because a response cannot be interrupted."""
         parts = {
             each.section.part for each in items if each.section and each.name.startswith("BINARY")
         }
@@ -317,10 +333,7 @@ class FetchedMessage:
             case "RFC822.SIZE":
                 return b"%d" % message_size(self.entry)
             case "ENVELOPE":
-                header = await self._reader.header(self.entry, LISTED_FIELDS)
-                return await self._reader.compute(
-                    lambda data: envelope(parse_headers(data)[0]), header
-                )
+                return await self._reader.envelope(self.entry)
             case "BODY":
                 return (await self._index()).body
             case _:

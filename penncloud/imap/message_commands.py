@@ -128,6 +128,8 @@ class MessageCommands:
         """Tell the client what has changed since the last report."""
         recent_before = self.selected.count_recent()
         updates = await self.selected.update()
+        if updates is None:
+            return
         if updates.deleted and "QRESYNC" in self._connection.enabled:
             uids = await self._sequence_set(uid for _, uid in reversed(updates.deleted))
             await self._connection.say(f"* VANISHED {uids}")
@@ -339,17 +341,18 @@ class MessageCommands:
             items.append(Item("MODSEQ"))
             ranges = self.selected.uid_ranges(messages, are_uids=command.by_uid)
             uids = [each.uid for each in await self.selected.changed_since(changed_since, ranges)]
-        if Item("MODSEQ") in items:
+        names = {item.name for item in items}
+        if "MODSEQ" in names:
             self._connection.enabled.add("CONDSTORE")
         has_condstore = "CONDSTORE" in self._connection.enabled
         marks_seen = not self.selected.is_read_only and not all(item.is_peek for item in items)
         if marks_seen:
             await self._mark_seen(uids)
             items.append(Item("FLAGS"))
-        if has_condstore and Item("FLAGS") in items:
+        if has_condstore and (marks_seen or "FLAGS" in names):
             items.append(Item("MODSEQ"))
         # A change of flags is reported with the UID (RFC 7162, 3.1.4.1).
-        if (command.by_uid or (marks_seen and has_condstore)) and Item("UID") not in items:
+        if (command.by_uid or (marks_seen and has_condstore)) and "UID" not in names:
             items.insert(0, Item("UID"))
         by_name = {item.name: item for item in items}
         if by_name.keys() <= _LISTED.keys() and not self.selected.are_few(uids):
@@ -399,7 +402,7 @@ class MessageCommands:
                 entry,
                 self._connection.is_rev2,
             )
-            response = _format_response(number, message, items)
+            response = message.response(number, items)
             if entry is not None and _is_large(entry, sections):
                 await message.check_encodings(items)
                 await self._write_batch(batch)
@@ -452,15 +455,6 @@ def _is_large(entry: Entry, sections: int) -> bool:
     """Return whether a response is too large to be held. Each section can be the whole message."""
     size = message_size(entry)
     return size > _MAX_HELD_BYTES or size * sections > _MAX_HELD_SECTIONS_BYTES
-
-
-async def _format_response(
-    number: int, message: FetchedMessage, items: list[Item]
-) -> AsyncIterator[bytes]:
-    yield b"* %d FETCH (" % number
-    async for piece in message.values(items):
-        yield piece
-    yield b")\r\n"
 
 
 def _flags_change(

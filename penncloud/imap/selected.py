@@ -20,12 +20,12 @@ from penncloud.imap.syntax import (
     is_in_ranges,
     resolve_sequence_set,
 )
-from penncloud.platform.long_work import paced, paced_filter
+from penncloud.platform.long_work import Pace, paced_filter
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.mail.mailbox.cells import MessageFlags
 from penncloud.services.mail.mailbox.folders import NoSuchFolder
 from penncloud.services.mail.mailbox.listings import Listing, Listings
-from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
+from penncloud.services.mail.mailbox.mailbox import Changes, FolderStatus, Mailbox
 from penncloud.services.mail.mailbox.uid_arrays import contains, within
 
 # Reading this many messages is not slower than finding out which of them are needed.
@@ -83,6 +83,8 @@ class SelectedFolder:
     last_uid: int
     # Changes up to this version of the mailbox have been reported.
     _reported_version: int
+    # The folder had this modification sequence before changes were last read.
+    _checked_modseq: int
     _listings: Listings
     # In the order of the message numbers.
     uids: array[int] = field(factory=lambda: array("I"), init=False)
@@ -112,6 +114,7 @@ class SelectedFolder:
             max(status.modseq, listing.newest_modseq),
             listing.last_uid,
             status.mailbox_version,
+            status.modseq,
             listings,
         )
         selected.uids = listing.uids[:]
@@ -133,7 +136,11 @@ class SelectedFolder:
         else:
             listed = await self.writable.folder_list.set_listed(self.id, last)
         if listed < last:
-            self._recent.append((max(first, listed + 1), last))
+            first = max(first, listed + 1)
+            # A session that waits all day gets one message after the other.
+            if self._recent and self._recent[-1][1] + 1 == first:
+                first, _ = self._recent.pop()
+            self._recent.append((first, last))
 
     def _append(self, each: MessageFlags) -> None:
         self.uids.append(each.uid)
@@ -187,7 +194,7 @@ class SelectedFolder:
         return within(self.uids, self.uid_ranges(messages, are_uids=are_uids))
 
     async def _filter(self, is_wanted: Callable[[int], object], uids: Iterable[int]) -> list[int]:
-        return await paced_filter(self.mailbox.environment, is_wanted, uids)
+        return await paced_filter(self.mailbox.environment, is_wanted, uids) if uids else []
 
     @staticmethod
     def are_few(uids: Collection[int]) -> bool:
@@ -212,7 +219,11 @@ class SelectedFolder:
     async def changed_since(self, modseq: int, ranges: Ranges) -> list[MessageFlags]:
         """Return those of the messages that were added or changed after a modification sequence."""
         uids: Sequence[int] = within(self.uids, ranges)
-        if not self.are_few(uids):
+        if self.are_few(uids):
+            # Mostly a client asks with the number that SELECT has just told it.
+            if modseq >= self.modseq and await self.mailbox.is_unchanged(self.id, modseq):
+                return []
+        else:
             # If many have changed, reading all is faster.
             changed = await self.mailbox.changed_since(self.id, modseq, len(uids) // 4)
             if changed is not None:
@@ -249,6 +260,8 @@ class SelectedFolder:
         """Return those of the messages whose flags have changed without the client's knowledge."""
         changes = await self.mailbox.changes(self.id, self._reported_version)
         if changes.is_complete:
+            if not changes.changed:
+                return set()
             uids = await self._filter(changes.changed.__contains__, uids)
         return {each.uid for each in await self._unknown_flags(uids)}
 
@@ -256,30 +269,46 @@ class SelectedFolder:
         found = self.mailbox.stream_flags(self.id, uids)
         return [each async for each in found if self._known_modseqs.get(each.uid) != each.modseq]
 
-    async def update(self) -> Updates:
-        """Read what has changed since the last call."""
+    async def update(self) -> Updates | None:
+        """Read what has changed since the last call. None: the folder is the same, which takes one read."""
         environment = self.mailbox.environment
+        modseq, last_uid = await self.mailbox.last_change(self.id)
+        if 0 < modseq <= self._checked_modseq:
+            return None
         changes = await self.mailbox.changes(self.id, self._reported_version)
-        if changes.is_complete:
-            gone = await self._filter(self.number_of, changes.deleted)
-            changed = await self._filter(self.number_of, changes.changed)
-        else:
-            existing = {each.uid async for each in self.mailbox.flags(self.id)}
-            gone = await self._filter(lambda uid: uid not in existing, self.uids)
-            changed = await self._filter(existing.__contains__, self.uids)
-        news = await self._unknown_flags(changed)
-        new = [each async for each in self.mailbox.flags(self.id, self.last_uid + 1)]
+        gone, news = await self._gone_and_changed(changes)
+        new: list[MessageFlags] = []
+        # The log can have changes of messages that were added after the first read.
+        if last_uid > self.last_uid or changes.modseq > modseq:
+            new = [each async for each in self.mailbox.flags(self.id, self.last_uid + 1)]
         if new:
             await self._find_recent(new[0].uid, new[-1].uid)
         # Nothing fails from here on. Otherwise the client would not learn which numbers have changed.
-        deleted = []
-        async for uid in paced(environment, sorted(gone, reverse=True)):
+        deleted, pace = [], Pace(environment, free_steps=1)
+        for uid in sorted(gone, reverse=True):
+            await pace.step()
             number = self.number_of(uid)
             assert number is not None
             deleted.append((number, uid))
             del self.uids[number - 1]
-        async for each in paced(environment, new):
+        for each in new:
+            await pace.step()
             self._append(each)
         self._known_modseqs.clear()
-        self._reported_version = changes.modseq
+        self._reported_version, self._checked_modseq = changes.modseq, modseq
         return Updates(deleted, len(self.uids) if new else None, news)
+
+    async def _gone_and_changed(self, changes: Changes) -> tuple[list[int], list[MessageFlags]]:
+        """Return the UIDs of the listed messages that were deleted, and the flags that the client lacks."""
+
+        def may_be_unknown(uid: int) -> object:
+            return self._known_modseqs.get(uid, 0) < changes.modseq and self.number_of(uid)
+
+        if changes.is_complete:
+            gone = await self._filter(self.number_of, changes.deleted)
+            changed = await self._filter(may_be_unknown, changes.changed)
+        else:
+            existing = {each.uid async for each in self.mailbox.flags(self.id)}
+            gone = await self._filter(lambda uid: uid not in existing, self.uids)
+            changed = await self._filter(existing.__contains__, self.uids)
+        return gone, await self._unknown_flags(changed) if changed else []

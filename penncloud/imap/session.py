@@ -7,7 +7,7 @@ those during which the client's message numbers must stay the same, and immediat
 from __future__ import annotations
 
 import binascii
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -19,7 +19,7 @@ from twisted.python.failure import Failure
 
 from penncloud.imap.acl import AclCommands
 from penncloud.imap.append import AppendCommand
-from penncloud.imap.command import Command, Method, parse_command
+from penncloud.imap.command import Command, Method, Methods, parse_command
 from penncloud.imap.connection import Connection, ConnectionLost, Literal, TooLong
 from penncloud.imap.context import ImapContext
 from penncloud.imap.folder_commands import FolderCommands
@@ -221,7 +221,14 @@ class ImapSession(Connection):
 
     def _find_method(self, name: str) -> Method:
         """Return the implementation of a command. Raises BadCommand if it is not possible in this state."""
-        methods: dict[str, Method] = {
+        for methods in self._possible_methods():
+            if name in methods:
+                return methods[name]
+        raise BadCommand("unknown command, or not possible before login or without a mailbox")
+
+    def _possible_methods(self) -> Iterator[Methods]:
+        """Yield the commands of this state in groups, the frequent ones first."""
+        yield {
             "CAPABILITY": self._capability,
             "NOOP": self._noop,
             "LOGOUT": self._logout,
@@ -231,25 +238,19 @@ class ImapSession(Connection):
             "AUTHENTICATE": self._authenticate,
         }
         if self._folders is not None:
-            methods |= {
+            yield {
                 "ENABLE": self._enable,
                 "SELECT": self._select,
                 "EXAMINE": self._select,
                 "IDLE": self._wait_for_changes,
-                "APPEND": AppendCommand(self._context, self, self._user).execute,
-                **AclCommands(self._context, self, self._user).methods(),
-                **self._folders.methods(),
             }
-        if self._messages is not None:
-            methods |= {
-                "CLOSE": self._close_folder,
-                "UNSELECT": self._close_folder,
-                **self._messages.methods(),
-                **SearchCommands(self._context, self, self._messages.selected).methods(),
-            }
-        if name not in methods:
-            raise BadCommand("unknown command, or not possible before login or without a mailbox")
-        return methods[name]
+            if self._messages is not None:
+                yield self._messages.methods()
+                yield {"CLOSE": self._close_folder, "UNSELECT": self._close_folder}
+                yield SearchCommands(self._context, self, self._messages.selected).methods()
+            yield self._folders.methods()
+            yield {"APPEND": AppendCommand(self._context, self, self._user).execute}
+            yield AclCommands(self._context, self, self._user).methods()
 
     def _refusal(self, error: PennCloudError) -> str:
         if isinstance(error, Refused):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import quote as percent_encode
 
@@ -22,6 +23,7 @@ MAX_NESTED_MESSAGES: Final = 10
 # Of the envelopes of attached messages, and of the fields from which their addresses are read.
 MAX_ENVELOPES_BYTES: Final = 512 * 1024
 _MAX_ADDRESSES: Final = 1000
+_SHORT_FIELD_BYTES: Final = 100
 _MAX_LANGUAGES: Final = 20
 _ADDRESS_FIELDS: Final = frozenset({"from", "sender", "reply-to", "to", "cc", "bcc"})
 # Approximate memory for an index without its texts, and for each of its parts.
@@ -243,7 +245,14 @@ class EnvelopeAddress(NamedTuple):
 
 def envelope_addresses(headers: Headers, name: str, at_most: int) -> list[EnvelopeAddress]:
     """Return the addresses in all fields of this name. Bytes that are not UTF-8 become surrogates."""
-    value = b", ".join(value for known, value in headers.fields if known == name)
+    return _parse_addresses(_joined(headers, name), at_most)
+
+
+def _joined(headers: Headers, name: str) -> bytes:
+    return b", ".join([value for known, value in headers.fields if known == name])
+
+
+def _parse_addresses(value: bytes, at_most: int) -> list[EnvelopeAddress]:
     text = value.replace(b"\r\n", b"").decode("utf-8", "surrogateescape")
     found = []
     for group, members in parse_address_groups(text, at_most):
@@ -265,5 +274,18 @@ def _envelope_address(address: NamedAddress) -> EnvelopeAddress:
 
 
 def _addresses(headers: Headers, name: str) -> bytes:
-    found = envelope_addresses(headers, name, _MAX_ADDRESSES)
+    if headers.raw(name) is None:
+        return b"NIL"
+    value = _joined(headers, name)
+    return _short_address_list(value) if len(value) <= _SHORT_FIELD_BYTES else _address_list(value)
+
+
+@lru_cache(2048)
+def _short_address_list(value: bytes) -> bytes:
+    """The messages of a mailbox repeat their senders and recipients."""
+    return _address_list(value)
+
+
+def _address_list(value: bytes) -> bytes:
+    found = _parse_addresses(value, _MAX_ADDRESSES)
     return _list((b"(%b NIL %b %b)" % tuple(map(quote, each)) for each in found), b"")

@@ -125,6 +125,29 @@ class CountTests(CostCase):
                 costs[command].append((reads["requests"], reads["cells"]))
         self.assertEqual({key: each for key, each in costs.items() if each[0] != each[1]}, {})
 
+    async def test_changes_of_other_folders_take_one_read(self):
+        client, _ = await self.prepare("bob", 6)
+        editor = self.world.mailbox().editor
+        await editor.move("inbox", [1], "archive")
+        await self.send(client, "SELECT INBOX")
+        for number in range(10):
+            await editor.mark("archive", [1], unread=bool(number % 2))
+        reads = self.count_reads()
+        self.assertEqual(await self.send(client, "NOOP"), [])
+        self.assertEqual(reads, {"requests": 1, "cells": 2})
+
+    async def test_own_flags_are_not_read_again_but_later_changes_are(self):
+        client, _ = await self.prepare("bob", 6)
+        await self.send(client, "SELECT INBOX")
+        await self.send(client, "STORE 1 +FLAGS.SILENT (\\Flagged)")
+        reads = self.count_reads()
+        self.assertEqual(await self.send(client, "NOOP"), [])
+        self.assertLessEqual(reads["requests"], 2)
+        await self.send(client, "STORE 1 -FLAGS.SILENT (\\Flagged)")
+        await self.world.mailbox().editor.mark("inbox", [1], unread=True)
+        [line] = await self.send(client, "NOOP")
+        self.assertIn("UID 1 FLAGS ()", line)
+
     async def first_select(self, name):
         """Return the response of a server that has not seen the folder yet, and its reads."""
         server = await self.other_server(listings=Listings(max_bytes=0))

@@ -419,13 +419,15 @@ class Mailbox(Generic[Checked]):
 
     async def modseq(self, folder_id: str) -> int | None:
         """Return the modification sequence of a folder, or None if it is deleted or was never changed."""
-        return (await self.modseq_and_last_uid(folder_id))[0]
-
-    async def modseq_and_last_uid(self, folder_id: str) -> tuple[int | None, int]:
-        """Return `modseq` and the largest UID that was ever used, with one read."""
         counters = counters_of(folder_id)
         slots = await self.row.read_many([counters.last_uid, counters.messages, counters.unseen])
-        return max(each.version for each in slots) or None, slots[0].value_or(0)
+        return max(each.version for each in slots) or None
+
+    async def last_change(self, folder_id: str) -> tuple[int, int]:
+        """Return the version of a folder's last change or 0, and the largest UID that was ever used."""
+        counters = counters_of(folder_id)
+        messages, last_uid = await self.row.read_many((counters.messages, counters.last_uid))
+        return messages.version, last_uid.value_or(0)
 
     async def is_unchanged(self, folder_id: str, since: int) -> bool:
         """Return whether the folder is known to have no change after a modification sequence."""
