@@ -10,6 +10,7 @@ import re
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
+from functools import partial
 from itertools import chain
 from math import isqrt
 from typing import Final
@@ -63,6 +64,8 @@ _FEW: Final = 500
 # Sorted UIDs of a folder by state.
 _FolderFlags = Mapping[str, Sequence[int]]
 _MAX_BATCH: Final = 3200
+# So few candidates and entries are examined sooner than a thread could begin.
+_MAX_DIRECT: Final = 12
 # A page ends early when so many messages or bytes have been read for it.
 _MAX_READ_MESSAGES: Final = 3000
 _MAX_READ_BYTES: Final = 256 * 1024 * 1024
@@ -149,18 +152,22 @@ class MailSearch:
 
     # -- the index -------------------------------------------------------------------------------
 
-    async def _look_up(self, segment: Segment, condition: Condition) -> _Matches:
-        """Return the messages in a segment that may match."""
+    async def _look_up(self, segments: Sequence[Segment], condition: Condition) -> list[_Matches]:
+        """Return the messages in each segment that may match."""
         lookups = {
             each: lookup_of(each)
             for each, _ in simple_conditions(condition)
             if not isinstance(each, InFolder | InState)
         }
         ranges = {each for lookup in lookups.values() for each in chain(*lookup.groups)}
-        if segment.has_more and any(isinstance(each, Contains) for each in lookups):
-            ranges.add(only(HAS_MORE))
-        blocks = await self._index.segments.read_ranges(segment, ranges)
-        return await self._environment.run_in_thread(_match, segment, condition, lookups, blocks)
+        has_words = any(isinstance(each, Contains) for each in lookups)
+        with_more = {*ranges, only(HAS_MORE)} if has_words else ranges
+        blocks = await gather(
+            self._index.segments.read_ranges(each, with_more if each.has_more else ranges)
+            for each in segments
+        )
+        matches = map(partial(_match, condition, lookups), segments, blocks)
+        return await self._environment.run_in_thread(lambda: list(matches)) if segments else []
 
     async def _newest_first(
         self, segments: Sequence[Segment], page: _Page
@@ -175,7 +182,7 @@ class MailSearch:
             for document in sorted(few.values(), reverse=True):
                 yield _Candidate(document, 0, {})
             return
-        matches = await gather(self._look_up(each, condition) for each in segments)
+        matches = await self._look_up(segments, condition)
         streams = [self._candidates(each) for each in matches if each.numbers]
         newest = dict(zip(streams, await gather(map(_first, streams)), strict=True))
         while newest:
@@ -232,7 +239,10 @@ class MailSearch:
                     uids[folder_id].append(uid)
         messages = {(each.folder, each.uid): each for each in await self._read_entries(uids)}
         run_in_thread = self._environment.run_in_thread
-        await run_in_thread(_add_entries, page.condition, batch, messages)
+        if len(batch) + len(messages) <= _MAX_DIRECT:
+            _add_entries(page.condition, batch, messages)
+        else:
+            await run_in_thread(_add_entries, page.condition, batch, messages)
         unread = in_batches([each for each in batch if not each.is_decided], _Candidate.size)
         for each in batch:
             if not each.is_decided:
@@ -336,9 +346,9 @@ class _Page:
 
 
 def _match(
-    segment: Segment,
     condition: Condition,
     lookups: Mapping[Indexed, Lookup],
+    segment: Segment,
     blocks: Mapping[TermRange, list[bytes]],
 ) -> _Matches:
     numbers = {
