@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from enum import Enum, auto
+from functools import lru_cache, partial
 
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
@@ -30,13 +31,12 @@ class ClientTrust(Collector):
     def configure(self, config: Smtp) -> None:
         """Raises ConfigurationError."""
         self._networks = Networks.parse(config.trusted_networks, "[smtp]: trusted_networks")
+        self._kind = lru_cache(1024)(partial(_kind, self._networks))
 
     def classify(self, address: str) -> ClientKind:
         """Return the kind of a client that sends a message, and remember it for the metrics."""
-        if self._networks.names(address):
-            return ClientKind.TRUSTED
-        if is_public(address):
-            return ClientKind.PUBLIC
+        if (kind := self._kind(address)) is not ClientKind.HIDDEN:
+            return kind
         self._last_private = address, self._now()
         return ClientKind.TRUSTED if self._networks.has_private else ClientKind.HIDDEN
 
@@ -56,3 +56,10 @@ class ClientTrust(Collector):
             if not self._networks.names(address):
                 last.add_metric([address], time)
         yield last
+
+
+def _kind(networks: Networks, address: str) -> ClientKind:
+    """Return the kind of a client as if private networks were not trusted as a whole."""
+    if networks.names(address):
+        return ClientKind.TRUSTED
+    return ClientKind.PUBLIC if is_public(address) else ClientKind.HIDDEN

@@ -7,6 +7,7 @@ import re
 from codecs import BOM_UTF8
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from email.utils import formatdate
+from functools import lru_cache
 from typing import Any, Final
 
 from attrs import evolve, frozen
@@ -33,7 +34,8 @@ from penncloud.services.mail.junk.judging import FORGED_SENDER
 from penncloud.services.mail.mailbox.additions import Evidence, NewEntry
 from penncloud.services.mail.mailbox.folders import INBOX, JUNK
 from penncloud.services.mail.mailbox.references import mailbox_reference
-from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
+from penncloud.services.mail.message.mime import Structure
+from penncloud.services.mail.message.summary import HEAD_BYTES, Summary, parse_head, summarize
 from penncloud.services.mail.queue.items import queue_reference, submission_id
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.settings.mail_settings import Vacation
@@ -65,6 +67,8 @@ _COMMENT_PART = re.compile(rb"\\.|[()]|[^()\\]+", re.S)
 _QUOTED_PAIR = re.compile(rb"\\(.)", re.S)
 # A quoted string or a token (RFC 2045, 5.1).
 _SERVER = re.compile(rb'\s*(?:"((?:[^"\\]|\\.)+)"|([^\s()<>@,;:\\"/\[\]?=]+))', re.S)
+
+_format_date: Final = lru_cache(1)(formatdate)
 
 # A logger in the class would be created anew for each message.
 _log = Logger(f"{__name__}.IncomingMessage")
@@ -150,7 +154,7 @@ class InboundDelivery:
         return (
             f"Received: from {helo} ([{client}])\r\n"
             f"\tby {self.hostname} (PennCloud) with {envelope.protocol} id {message_id}{recipient};\r\n"
-            f"\t{formatdate(self.environment.now())}\r\n"
+            f"\t{_format_date(int(self.environment.now()))}\r\n"
         ).encode()
 
 
@@ -353,10 +357,10 @@ class IncomingMessage:
         """Return the entry for the mailboxes of the recipients."""
         head = bytes(self._head[:HEAD_BYTES])
         if len(head) <= _MAX_DIRECT_BYTES:
-            summary = summarize(head, size)
+            structure, summary = _examine(head, size)
         else:
             run_in_thread = self._delivery.environment.run_in_thread
-            summary = await run_in_thread(summarize, head, size)
+            structure, summary = await run_in_thread(_examine, head, size)
         if verdict.verifies(summary.sender):
             summary = evolve(summary, is_external=False)
         if self._mentions_calendar:
@@ -374,6 +378,7 @@ class IncomingMessage:
             author=verdict.author,
             evidence=Evidence(
                 head,
+                structure,
                 is_unproven=verdict.is_unproven,
                 failed_check=verdict.failed_check,
             ),
@@ -387,6 +392,11 @@ class IncomingMessage:
         """Remove the stored part of the message, unless it may have been delivered."""
         if not self._may_be_delivered:
             await self._writer.abort()
+
+
+def _examine(head: bytes, size: int) -> tuple[Structure, Summary]:
+    structure = parse_head(head)
+    return structure, summarize(head, size, structure)
 
 
 def _why_junk(verdict: SenderVerdict) -> str:

@@ -77,6 +77,21 @@ class ConcurrentDeliveriesTests(TestCase):
         self.successResultOf(delivering)
         self.assertEqual(self.writes, [b"mail/bob"])
 
+    async def test_mailboxes_give_way_together_in_bounded_groups(self) -> None:
+        turns: list[Deferred[None]] = []
+
+        def give_way() -> Deferred[None]:
+            turns.append(Deferred())
+            return turns[-1]
+
+        environment = evolve(self.world.environment, give_way=give_way)
+        delivery = cloud_on(self.world.table, environment).mail.delivery
+        entry = await self.new_entry("a")
+        results = [Deferred.fromCoroutine(delivery.deliver([f"u{n}"], entry)) for n in range(20)]
+        for turn, expected in zip(turns, (16, 20), strict=True):
+            turn.callback(None)
+            self.assertEqual(sum(each.called for each in results), expected)
+
     async def test_filters(self) -> None:
         rule = Filter("subject", "news", "archive")
         await change_settings(self.world.mail.mailbox("bob"), lambda _: MailSettings([rule]))

@@ -1,18 +1,22 @@
 """Collects the messages that arrive for one mailbox at the same time.
 
 While a batch is stored, others for the mailbox wait, and are then stored together. So a busy mailbox needs
-fewer writes, and a single message does not wait for others.
+fewer writes, and a single message does not wait for others. The batches of several mailboxes begin together,
+so that they share one message to the store, and its write to the disk.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from attrs import define, field
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.environment import Environment
+
+# Mailboxes whose batches begin before other work gets its turn.
+_MAX_TOGETHER: Final = 16
 
 _T = TypeVar("_T")
 _R = TypeVar("_R")
@@ -33,6 +37,7 @@ class Batches(Generic[_T, _R]):
     _max_items: int
     _store: Callable[[str, Sequence[_T]], Awaitable[Sequence[_R | Exception]]]
     _waiting: dict[str, list[_Waiting[_T, _R]]] = field(factory=dict, init=False)
+    _starting: list[Deferred[None]] = field(factory=list, init=False)
 
     def join(self, owner: str, token: str, item: _T) -> Deferred[_R]:
         """Add an item to the next batch that has no other one with this token."""
@@ -49,7 +54,7 @@ class Batches(Generic[_T, _R]):
             batch: list[_Waiting[_T, _R]] = []
             try:
                 # The store confirms several bodies at once. Let all of their messages join the batch.
-                await self._environment.give_way()
+                await self._next_start()
                 batch = self._take(owner)
                 results = await self._store(owner, [each.item for each in batch])
             except Exception as error:  # noqa: BLE001 - the senders handle it
@@ -63,6 +68,23 @@ class Batches(Generic[_T, _R]):
                 else:
                     each.result.callback(result)
         del self._waiting[owner]
+
+    def _next_start(self) -> Deferred[None]:
+        """Give way, together with the other mailboxes that have messages."""
+        start: Deferred[None] = Deferred()
+        if 0 < len(self._starting) < _MAX_TOGETHER:
+            self._starting.append(start)
+        else:
+            self._starting = [start]
+            Deferred.fromCoroutine(self._start_later(self._starting))
+        return start
+
+    async def _start_later(self, together: list[Deferred[None]]) -> None:
+        await self._environment.give_way()
+        if self._starting is together:
+            self._starting = []
+        for each in together:
+            each.callback(None)
 
     def _take(self, owner: str) -> list[_Waiting[_T, _R]]:
         waiting = self._waiting[owner]

@@ -110,13 +110,15 @@ class Judge:
         return ""
 
     async def _split(self, evidence: Evidence) -> tuple[Tokens, Slots]:
-        if evidence not in self._tokens:
-            if len(evidence.head) <= _MAX_DIRECT_BYTES:
-                tokens = tokens_of(evidence.head)
+        found = self._tokens.get(evidence)
+        if found is None:
+            head, structure = evidence.head, evidence.structure
+            if len(head) <= _MAX_DIRECT_BYTES:
+                tokens = tokens_of(head, structure)
             else:
-                tokens = await self._common.environment.run_in_thread(tokens_of, evidence.head)
-            self._tokens[evidence] = tokens, slots_of(tokens)
-        return self._tokens[evidence]
+                tokens = await self._common.environment.run_in_thread(tokens_of, head, structure)
+            found = self._tokens[evidence] = tokens, slots_of(tokens)
+        return found
 
     async def _adviser_models(self, owner: str) -> list[Model]:
         """Return the models of the advisers, or none if they are too few."""

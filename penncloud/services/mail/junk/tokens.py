@@ -10,6 +10,7 @@ import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from html import unescape
 from itertools import pairwise
 from typing import Final, NamedTuple
@@ -17,16 +18,18 @@ from typing import Final, NamedTuple
 from penncloud.platform.addresses import is_public
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import Headers, parse_date, parse_headers
-from penncloud.services.mail.message.summary import HEAD_BYTES
+from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
 
 # Characters that are read of the texts, of their HTML, and of each header field.
 MAX_TEXT_CHARS: Final = 3000
 _MAX_HTML_CHARS: Final = 20_000
 _MAX_FIELD_CHARS: Final = 300
 _MAX_FIELDS: Final = 60
-_MAX_PARTS: Final = 16
 _MAX_TEXTS: Final = 3
 _MAX_LINKS: Final = 30
+# Most fields recur from message to message, so the tokens of the latest ones are kept.
+_KEPT_FIELDS: Final = 512
+_MAX_KEPT_NAME_CHARS: Final = 40
 SENDER: Final = "from:"
 
 # These scripts have no spaces between words, so pairs of characters stand for words.
@@ -34,6 +37,8 @@ _UNSPACED: Final = "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u3040-\u30ff\u3400-\
 _UNSPACED_RUN: Final = re.compile(f"[{_UNSPACED}]{{2,}}")
 # Python's \w lacks the vowel signs of Indian scripts.
 _WORD: Final = re.compile(r"[\w$€£\u0900-\u0dff][\w$€£%'\u0900-\u0dff-]*+|[!?*]{1,3}")
+# The same for ASCII in lower case, without looking up the category of each character.
+_ASCII_WORD: Final = re.compile(r"[a-z0-9_$][a-z0-9_$%'-]*+|[!?*]{1,3}")
 _NAME: Final = re.compile(
     r"[a-z][a-z0-9_-]++(?:\.[a-z0-9_-]++)*+|\d{1,3}\.\d{1,3}\.\d{1,3}(?=\.\d)"
 )
@@ -87,12 +92,12 @@ class Tokens(NamedTuple):
     relations: set[str]  # whether the parts of the message fit each other
 
 
-def tokens_of(message: bytes) -> Tokens:
-    """Return the tokens in the beginning of a message. Accepts any bytes."""
+def tokens_of(message: bytes, structure: mime.Structure | None = None) -> Tokens:
+    """Return the tokens in the beginning of a message. Accepts any bytes. `structure`: see `summarize`."""
     head = message[:HEAD_BYTES]
-    structure = mime.parse(head, budget=mime.Budget(_MAX_PARTS))
+    structure = structure or parse_head(head)
     fields, route = _fields_and_route(structure.headers)
-    header = set(_header_tokens(structure.headers, fields))
+    header = _header_tokens(structure.headers, fields)
     for part in structure.parts:
         header.add(f"part:{part.content_type} {part.encoding} {part.charset.lower()}")
         if part.filename:
@@ -125,9 +130,10 @@ def digest_of(message: bytes) -> str:
 
 
 def _words(text: str) -> list[str]:
-    if not text.isascii():
-        text = unicodedata.normalize("NFKC", _INVISIBLE.sub("", text))
-        text = _UNSPACED_RUN.sub(lambda run: f" {' '.join(map(''.join, pairwise(run[0])))} ", text)
+    if text.isascii():
+        return _ASCII_WORD.findall(text.lower())
+    text = unicodedata.normalize("NFKC", _INVISIBLE.sub("", text))
+    text = _UNSPACED_RUN.sub(lambda run: f" {' '.join(map(''.join, pairwise(run[0])))} ", text)
     return _WORD.findall(text.lower())
 
 
@@ -164,28 +170,43 @@ def _fields_and_route(headers: Headers) -> tuple[list[tuple[str, str]], list[str
 def _is_from_gateway(received: bytes) -> bool:
     """Return whether our server got the message from a private address. All mail may take that hop."""
     found = _OUR_CLIENT.match(received[:_MAX_FIELD_CHARS])
+    return found is not None and _is_private(found[1])
+
+
+@lru_cache(_KEPT_FIELDS)
+def _is_private(address: bytes) -> bool:
     with suppress(ValueError):
-        return found is not None and not is_public(found[1].decode())
+        return not is_public(address.decode())
     return False
 
 
-def _header_tokens(headers: Headers, fields: Sequence[tuple[str, str]]) -> Iterator[str]:
-    yield from (f"order:{one[0]} {other[0]}" for one, other in pairwise(fields))
+def _header_tokens(headers: Headers, fields: Sequence[tuple[str, str]]) -> set[str]:
+    found = {f"order:{one[0]} {other[0]}" for one, other in pairwise(fields)}
     for name, value in fields:
-        yield "field:" + name
-        if name == "date":
-            zone = _ZONE.search(value)
-            yield f"zone:{zone and zone[1]}"
-        elif name == "message-id":
-            unique, _, host = value.partition("@")
-            yield "id:" + _shape(unique)
-            yield from _names("message-id:", host)
-        elif not _NO_NAMES.fullmatch(name):
-            yield from _names("list:" if name.startswith("list-") else name + ":", value)
+        is_kept = len(name) <= _MAX_KEPT_NAME_CHARS
+        found.update((_field_tokens if is_kept else _field_tokens.__wrapped__)(name, value))
     for name in _WITH_WORDS:
-        text = headers.text(name)[:_MAX_FIELD_CHARS]
-        yield from (f"{name}:{each}" for each in _words(text))
-        yield f"shape:{name} {_shape(text)[:12]}"
+        found.update(_field_words(name, headers.text(name)[:_MAX_FIELD_CHARS]))
+    return found
+
+
+@lru_cache(_KEPT_FIELDS)
+def _field_tokens(name: str, value: str) -> Sequence[str]:
+    found = ["field:" + name]
+    if name == "date":
+        zone = _ZONE.search(value)
+        found.append(f"zone:{zone and zone[1]}")
+    elif name == "message-id":
+        unique, _, host = value.partition("@")
+        found += "id:" + _shape(unique), *_names("message-id:", host)
+    elif not _NO_NAMES.fullmatch(name):
+        found += _names("list:" if name.startswith("list-") else name + ":", value)
+    return found
+
+
+@lru_cache(_KEPT_FIELDS // 4)
+def _field_words(name: str, text: str) -> Sequence[str]:
+    return [f"shape:{name} {_shape(text)[:12]}", *{f"{name}:{each}" for each in _words(text)}]
 
 
 def _names(prefix: str, value: str) -> Iterator[str]:
@@ -222,6 +243,7 @@ def _relations(
         yield "delay:unknown"
 
 
+@lru_cache(_KEPT_FIELDS)
 def _domain(value: str) -> str:
     """Return the last two labels of the last address in a field."""
     found = _DOMAIN.findall(value)

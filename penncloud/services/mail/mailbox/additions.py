@@ -23,6 +23,7 @@ from penncloud.services.mail.mailbox.folder_list import FolderList
 from penncloud.services.mail.mailbox.references import References
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.threads import Threads, new_thread
+from penncloud.services.mail.message.mime import Structure
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.storage.tombstones import TOMBSTONES, MessageExpired
 from penncloud.store.table import Conflict, SubOperation
@@ -51,6 +52,7 @@ class Evidence:
     """
 
     head: bytes = field(repr=False)
+    structure: Structure = field(repr=False)  # from `parse_head`
     is_unproven: bool = False
     failed_check: str = ""
 
@@ -152,7 +154,7 @@ class Additions:
     async def _add(
         self, new_entries: Sequence[tuple[str, NewEntry]], marks: Sequence[SubOperation]
     ) -> Sequence[int]:
-        threads = await Threads.of(self._row, (each.summary for _, each in new_entries))
+        threads = await Threads.of(self._row, [each.summary for _, each in new_entries])
         operations = list(marks)
         flags: dict[str, list[frozenset[str]]] = {}
         for folder_id, each in new_entries:

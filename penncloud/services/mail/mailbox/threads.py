@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.mailbox.cells import (
     BY_MESSAGE_ID,
@@ -35,7 +34,8 @@ class Threads:
     @classmethod
     async def of(cls, row: MailboxRow[Read], summaries: Iterable[Summary]) -> Threads:
         """Look up the messages that these reply to."""
-        return cls(await find_threaded(row, (id_ for each in summaries for id_ in _parents(each))))
+        parents = [id_ for each in summaries for id_ in _parents(each)]
+        return cls(await find_threaded(row, parents) if parents else {})
 
     def parent(self, summary: Summary) -> ThreadedMessage | None:
         return next((self._known[id_] for id_ in _parents(summary) if id_ in self._known), None)
@@ -66,7 +66,7 @@ async def find_threaded(
 ) -> dict[str, ThreadedMessage]:
     """Return those of the messages with these Message-IDs that are in a mailbox."""
     ids = list(dict.fromkeys(message_ids))
-    found = await gather(row.get(BY_MESSAGE_ID[each]) for each in ids)
+    found = await row.get_many([BY_MESSAGE_ID[each] for each in ids])
     return {id_: each for id_, each in zip(ids, found, strict=True) if each is not None}
 
 

@@ -14,6 +14,7 @@ import unicodedata
 from collections.abc import Mapping
 from datetime import UTC
 from email.utils import parsedate_to_datetime
+from functools import lru_cache
 from itertools import groupby, islice
 
 import attrs
@@ -283,8 +284,13 @@ def clean_text(text: str) -> str:
 
 def parse_date(text: str) -> float | None:
     """Return the time in a Date field in Unix seconds, or None if it is invalid."""
+    return _parse_date(text[:100])
+
+
+@lru_cache(64)  # The summary and the spam filter read the same fields.
+def _parse_date(text: str) -> float | None:
     try:
-        date = parsedate_to_datetime(text[:100])
+        date = parsedate_to_datetime(text)
         # "-0000" and unknown zones mean UTC (RFC 5322, 3.3 and 4.3), not the zone of this machine.
         return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
     except (ValueError, OverflowError):

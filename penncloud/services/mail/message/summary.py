@@ -81,9 +81,17 @@ class Summary:
     headers: Headers = field(default=Headers(()), eq=False, repr=False)
 
 
-def summarize(head: bytes, size: int) -> Summary:
-    """Summarize a message of `size` bytes that starts with `head`. Accepts any bytes."""
-    structure = mime.parse(head[:HEAD_BYTES], budget=mime.Budget(_MAX_PARTS))
+def parse_head(head: bytes) -> mime.Structure:
+    """Return the parts in the beginning of a message, for its summary and the spam filter."""
+    return mime.parse(head[:HEAD_BYTES], budget=mime.Budget(_MAX_PARTS))
+
+
+def summarize(head: bytes, size: int, structure: mime.Structure | None = None) -> Summary:
+    """Summarize a message of `size` bytes that starts with `head`. Accepts any bytes.
+
+    `structure` is the result of `parse_head`, if the caller has it.
+    """
+    structure = structure or parse_head(head)
     budget = contents.Budget(_MAX_PARTS, copied_bytes=2 * HEAD_BYTES, rtf_bytes=_MAX_RTF_BYTES)
     found = contents.read(head[:HEAD_BYTES], structure, budget)
     headers = structure.headers
