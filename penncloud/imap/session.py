@@ -128,10 +128,10 @@ class ImapSession(Connection):
     def connectionMade(self) -> None:
         super().connectionMade()
         self.client = str(getattr(self.transport.getPeer(), "host", ""))
-        if self._connections.add(self):
-            Deferred.fromCoroutine(self._run()).addErrback(self._failed)
-        else:
-            self.say_bye("Too many connections")
+        self._connections.add(self)
+
+    def greet(self) -> None:
+        Deferred.fromCoroutine(self._run()).addErrback(self._failed)
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         super().connectionLost(reason)
@@ -357,7 +357,7 @@ class ImapSession(Connection):
 
     async def _log_in(self, user: str, password: str) -> str:
         name = self._context.mail.addresses.user_name(user)
-        login = await self._context.log_in(name, password, self.client)
+        login = await self._context.authenticator.log_in_program(name, password, self.client)
         if login is None:
             self._errors += 1
             raise Refused(

@@ -33,7 +33,7 @@ def client_key(address: str) -> str:
 class _Client(Generic[C]):
     """Connections of one client. `silent` is ordered, longest silent first."""
 
-    key: str
+    key: tuple[str, str]  # address and user
     count: int = 0
     silent: dict[C, None] = field(factory=dict)
 
@@ -51,7 +51,7 @@ class ConnectionTable(Generic[C]):
         self.limit_per_client = limit_per_client or max(1, limit // 2)
         self._connections: dict[C, _Client[C]] = {}
         self._silent: dict[C, None] = {}
-        self._clients: dict[str, _Client[C]] = {}
+        self._clients: dict[tuple[str, str], _Client[C]] = {}
 
     def __len__(self) -> int:
         return len(self._connections)
@@ -65,7 +65,7 @@ class ConnectionTable(Generic[C]):
         This is `connection` itself if the server is working for all others. Each `user` at an address
         counts as a client of its own.
         """
-        key = f"{client_key(address)} {user}"
+        key = client_key(address), user
         client = self._clients.setdefault(key, _Client(key))
         surplus: C | None = None
         if client.count >= self.limit_per_client:
@@ -78,6 +78,16 @@ class ConnectionTable(Generic[C]):
         if surplus is not None:
             self.remove(surplus)
         return surplus
+
+    def has_room_for(self, address: str) -> bool:
+        """Return whether the connections without a user from this address are below their limit."""
+        client = self._clients.get((client_key(address), ""))
+        return client is None or client.count < self.limit_per_client
+
+    def longest_silent(self, address: str) -> C | None:
+        """Return the connection that `add` closes if there is no room for the address."""
+        client = self._clients.get((client_key(address), ""))
+        return None if client is None else next(iter(client.silent), None)
 
     def set_silent(self, connection: C, silent: bool) -> None:
         """Record whether the server waits for the client, as opposed to working for it."""

@@ -14,6 +14,7 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.protocol import ServerFactory
 
 from penncloud.platform.addresses import require_loopback
+from penncloud.platform.connection_table import MAX_CONNECTIONS
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import Roles, authenticated
@@ -27,7 +28,7 @@ async def listen(reactor: Any, host: str, port: int, factory: Any) -> IListening
     """Listen on a port. Raises PortTaken, ConfigurationError."""
     kind = TCP6ServerEndpoint if ":" in host else TCP4ServerEndpoint
     try:
-        endpoint = kind(reactor, port, interface=host, backlog=1024)
+        endpoint = kind(reactor, port, interface=host, backlog=MAX_CONNECTIONS)
         listening: IListeningPort = await endpoint.listen(factory)
         return listening
     except CannotListenError as error:

@@ -107,7 +107,9 @@ class LoginTests(SessionTestCase):
         await client.command(f"LOGIN bob {password}")
         with self.assertRaises(TooManyAttempts):
             for number in range(100):
-                await self.world.context.log_in("bob", f"wrong {number}", "127.0.0.1")
+                await self.world.context.authenticator.log_in_program(
+                    "bob", f"wrong {number}", "127.0.0.1"
+                )
         self.world.mail.clock.advance(session._CHECK_INTERVAL_S)
         await passwords.revoke_used("bob", password)
         client.sendLine(b"x NOOP")

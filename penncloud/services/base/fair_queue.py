@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Awaitable, Callable
 from typing import ClassVar, Final, TypeVar
 
@@ -44,6 +44,8 @@ class FairQueue:
         # Number of the last job of each client.
         self._served: Cache[str, int] = Cache(_MAX_SERVED * ENTRY_BYTES)
         self._jobs = 0
+        self._counts: Counter[str] = Counter()  # of waiting jobs, by client
+        self._is_starting = False
 
     async def run(self, client: str, account: str, job: Callable[[], Awaitable[_T]]) -> _T:
         """Run `job` when it is the client's turn, and return its result. Raises QueueFull."""
@@ -56,7 +58,7 @@ class FairQueue:
             self._release()
 
     async def _acquire(self, client: str, account: str) -> None:
-        if self._free:
+        if self._free and not self._waiting:
             self._free -= 1
             return
         if self._served.get(client) is None:
@@ -64,14 +66,20 @@ class FairQueue:
         turn: Deferred[None] = Deferred()
         accounts = self._waiting.setdefault(client, OrderedDict())
         accounts.setdefault(account, deque()).append(turn)
-        if self._count(client) > self._max_per_client:
+        self._counts[client] += 1
+        if self._counts[client] > self._max_per_client:
             self._drop_job_of(client)
-        elif sum(map(self._count, self._waiting)) > self._max_waiting:
-            self._drop_job_of(max(self._waiting, key=self._count))
+        elif self._counts.total() > self._max_waiting:
+            self._drop_job_of(self._counts.most_common(1)[0][0])
         await turn
 
     def _release(self) -> None:
-        while self._waiting:
+        self._free += 1
+        # Jobs that end without waiting would otherwise start each other until the stack overflows.
+        if self._is_starting:
+            return
+        self._is_starting = True
+        while self._free and self._waiting:
             client = min(self._waiting, key=lambda client: self._served.get(client) or 0)
             accounts = self._waiting[client]
             account = next(iter(accounts))
@@ -79,12 +87,9 @@ class FairQueue:
             if account in accounts:
                 accounts.move_to_end(account)
             if not turn.called:  # It is called if the waiting coroutine was cancelled.
+                self._free -= 1
                 turn.callback(None)
-                return
-        self._free += 1
-
-    def _count(self, client: str) -> int:
-        return sum(map(len, self._waiting[client].values()))
+        self._is_starting = False
 
     def _drop_job_of(self, client: str) -> None:
         accounts = self._waiting[client]
@@ -96,8 +101,9 @@ class FairQueue:
         """Remove and return the oldest job of an account."""
         accounts = self._waiting[client]
         turn = accounts[account].popleft()
+        self._counts[client] -= 1
         if not accounts[account]:
             del accounts[account]
         if not accounts:
-            del self._waiting[client]
+            del self._waiting[client], self._counts[client]
         return turn

@@ -35,12 +35,13 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.connection_table import client_key
 from penncloud.platform.environment import Environment
+from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import Account, Accounts
-from penncloud.services.identity.logins.app_passwords import AppPasswords
+from penncloud.services.identity.logins.app_passwords import AppPasswords, Verified
 from penncloud.services.identity.logins.login_log import LoginLog
 from penncloud.services.identity.logins.login_watches import LoginWatches
 from penncloud.services.identity.logins.two_factor import TwoFactor
@@ -59,6 +60,10 @@ _SIGN_UPS: Final = Limit("sign-up", 200, _WINDOW_S)
 # Attempts for the same account wait for each other in each process.
 _MAX_WAITING: Final = 64
 _MAX_WAIT_S: Final = 10.0
+# Logins of programs that need a hash. Fewer run at a time than `Passwords` lets one client have waiting.
+_CONCURRENT_LOGINS: Final = 16
+MAX_WAITING_LOGINS: Final = 2048
+MAX_WAITING_LOGINS_PER_CLIENT: Final = 1024
 # Proofs in one device token. An account with two-factor authentication has two. A further one replaces the
 # oldest.
 _MAX_PROOFS: Final = 8
@@ -105,6 +110,9 @@ class Authenticator:
         # Whether a program has sent the password of a version of the account, by name and MAC of the text.
         self._checked: Cache[tuple[str, bytes], bool] = Cache(_CHECKED_BYTES)
         self._checked_key = environment.entropy(32)
+        self._turns = FairQueue(
+            _CONCURRENT_LOGINS, MAX_WAITING_LOGINS, MAX_WAITING_LOGINS_PER_CLIENT
+        )
 
     async def log_in(
         self, name: str, password: str, address: str, device: str = ""
@@ -206,7 +214,34 @@ class Authenticator:
         It can use an app password, or the account password if two-factor authentication is off. Raises
         TooManyAttempts, QueueFull.
         """
-        account, is_app_password, revoked = await self.app_passwords.verify(name, password, address)
+        verified = await self.app_passwords.verify(name, password, address)
+        if not self._needs_hash(verified, password):
+            return await self._complete_login(verified, name, password, address)
+
+        async def in_turn() -> ConnectionLogin | None:
+            # The account may have changed meanwhile.
+            verified = await self.app_passwords.verify(name, password, address)
+            return await self._complete_login(verified, name, password, address)
+
+        # After a restart, all programs log in at once, and a refusal makes them ask for the password. They
+        # wait before failed attempts are checked, so that waiting does not allow more guesses.
+        return await self._turns.run(client_key(address), name, in_turn)
+
+    def _needs_hash(self, verified: Verified, password: str) -> bool:
+        account = verified.account
+        if account is None:
+            return True
+        if verified.is_app_password or account.two_factor:
+            return False
+        return self._checked.get(self._key_of(account, password), account.version) is None
+
+    def _key_of(self, account: Account, password: str) -> tuple[str, bytes]:
+        return account.name, hashlib.blake2s(password.encode(), key=self._checked_key).digest()
+
+    async def _complete_login(
+        self, verified: Verified, name: str, password: str, address: str
+    ) -> ConnectionLogin | None:
+        account, is_app_password, revoked = verified
         if account is None:
             account = await self.log_in(name, password, address)
             return None if account is None else ConnectionLogin(account, "", revoked)
@@ -243,7 +278,7 @@ class Authenticator:
             return False
         # Hashing the password for each request would take too long. A wrong password counts only once, so
         # that a program with an old password does not keep others from logging in.
-        key = name, hashlib.blake2s(password.encode(), key=self._checked_key).digest()
+        key = self._key_of(account, password)
         if (is_right := self._checked.get(key, account.version)) is not None:
             return is_right
         found = await self.log_in(name, password, address)
