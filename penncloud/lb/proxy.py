@@ -176,7 +176,7 @@ class Proxy:
 
 
 def _assigned_id(head: Head) -> str:
-    return head.cookies().get(FRONTEND_COOKIE.encode(), b"").decode("ascii", "replace")
+    return head.cookies.get(FRONTEND_COOKIE.encode(), b"").decode("ascii", "replace")
 
 
 def frontend_cookie(head: Head, frontend: NodeInfo, *, is_secure: bool) -> bytes:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from penncloud.lb.headers import forwarded_fields, is_address, original_client
 from penncloud.lb.proxy import (
     RESPONSE_TIMEOUT_S,
@@ -32,9 +34,7 @@ class ProxySite(ClientSite):
             return ProxyRequest(channel, head, self.proxy, frontend)
         if head.expects_continue:
             channel.write(CONTINUE)
-        forwarded = Head(
-            head.method, head.target, head.version, forwarded_fields(head.fields), head.length
-        )
+        forwarded = replace(head, fields=forwarded_fields(head.fields))
         forwarding = _DirectForwarding(channel, head, self.proxy, frontend)
         return neighbour.create_request(channel, forwarded, forwarding)
 

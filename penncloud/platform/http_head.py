@@ -44,20 +44,12 @@ class Head(msgspec.Struct):
     version: bytes
     fields: Fields
     length: int | None = 0  # of the body; None if it is chunked
+    cookies: dict[bytes, bytes] = {}
 
     def first(self, name: bytes) -> bytes:
         """Return the first value of the header with this `field_name`, or b""."""
         values = self.fields.get(name)
         return values[0] if values else b""
-
-    def cookies(self) -> dict[bytes, bytes]:
-        cookies = {}
-        for line in self.fields.get(b"Cookie", ()):
-            for cookie in line.split(b";"):
-                name, separator, value = cookie.lstrip().partition(b"=")
-                if separator:
-                    cookies[name] = value
-        return cookies
 
     @property
     def expects_continue(self) -> bool:
@@ -84,7 +76,7 @@ class HeadParser:
                 self._add_header(head.fields, line)
             else:
                 self._head, self._size_bytes, self._headers = None, 0, 0
-                head.length = _body_length(head)
+                head.length, head.cookies = _body_length(head), _cookies(head.fields)
                 return head, data[start:]
         if len(data) - start >= MAX_LINE_BYTES + 2:
             raise InvalidHead(
@@ -115,6 +107,16 @@ class HeadParser:
             fields.setdefault(field_name(name), []).append(value.strip(b" \t"))
         except InvalidHeaderName as error:
             raise InvalidHead from error
+
+
+def _cookies(fields: Fields) -> dict[bytes, bytes]:
+    cookies = {}
+    for line in fields.get(b"Cookie", ()):
+        for cookie in line.split(b";"):
+            name, separator, value = cookie.lstrip().partition(b"=")
+            if separator:
+                cookies[name] = value
+    return cookies
 
 
 def _body_length(head: Head) -> int | None:

@@ -47,7 +47,7 @@ class ClientRequest(Request):
         self.method, self.uri, self.clientproto = head.method, head.target, head.version
         self.path = head.target.partition(b"?")[0]
         self.requestHeaders._rawHeaders = head.fields
-        self.received_cookies = head.cookies()
+        self.received_cookies = head.cookies
 
     def head_received(self) -> None:
         self.gotLength(self.head.length)

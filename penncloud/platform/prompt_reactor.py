@@ -27,13 +27,14 @@ from select import EPOLLIN
 from typing import Any, Final
 
 from twisted.internet.epollreactor import EPollReactor
-from twisted.internet.tcp import Client, Connection, Server
+from twisted.internet.tcp import Client, Connection, Port, Server
 from twisted.python import context, log
 
 # Key of `twisted.python.log` in its context.
 _LOG_CONTEXT: Final[Any] = log.ILogContext
 # Twisted's own TCP connections. Subclasses may write in another way.
 _PLAIN: Final = frozenset((Client, Server))
+_SOCKETS: Final = (Connection, Port)
 # Up to this size, data usually fits into the buffer of a socket.
 _SMALL_BYTES: Final = 16 * 1024
 
@@ -112,7 +113,7 @@ class PromptReactor(EPollReactor):
         try:
             for fd, event in events:
                 selectable = selectables.get(fd)
-                if isinstance(selectable, Connection):
+                if isinstance(selectable, _SOCKETS):
                     contexts[-1] = {_LOG_CONTEXT: {"system": selectable.logPrefix()}}
                     self._handle_event(selectable, fd, event)
                 elif selectable is self.waker:

@@ -191,7 +191,10 @@ class ConnectionLimitTests(TestCase):
 
         environment = evolve(mail.cloud.environment, hash_in_thread=hash_later)
         context = ImapContext(Cloud(mail.cloud.table, environment, Cluster()), Imap(), None)
-        logins = [Deferred.fromCoroutine(context.log_in(n, PASSWORD, "192.0.2.1")) for n in names]
+        logins = [
+            Deferred.fromCoroutine(context.authenticator.log_in_program(n, PASSWORD, "192.0.2.1"))
+            for n in names
+        ]
         while hashes:
             hashes.pop(0).callback(None)
         self.assertEqual([self.successResultOf(login).name for login in logins], names)

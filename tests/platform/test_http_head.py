@@ -39,7 +39,9 @@ class TwistedsChannel(HTTPChannel):
         request = self.requests[0]
         request.parseCookies()
         fields = dict(request.requestHeaders.getAllRawHeaders())
-        self.head = Head(self._command, self._path, self._version, fields, self.length)
+        self.head = Head(
+            self._command, self._path, self._version, fields, self.length, request.received_cookies
+        )
         self.transport.loseConnection()
 
 
@@ -61,7 +63,6 @@ class HeadTests(SynchronousTestCase):
             channel.makeConnection(StringTransport())
             channel.dataReceived(data)
             self.assertEqual(head, channel.head)
-            self.assertEqual(head.cookies(), channel.requests[0].received_cookies)
 
     def test_limits_apply_before_the_head_is_complete(self):
         longest = b"a:".ljust(MAX_LINE_BYTES, b"b") + b"\r\n"

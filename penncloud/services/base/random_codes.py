@@ -14,6 +14,8 @@ from typing import Final
 _ALPHABET: Final = "abcdefghijkmnpqrstuvwxyz23456789"
 _CHARACTERS: Final = 16
 _CODE: Final = re.compile(f"[{_ALPHABET}]{{{_CHARACTERS}}}")
+# Word processors and notes turn hyphens into dashes.
+_SEPARATOR: Final = re.compile(r"[\s\-\u2010-\u2015\u200b]")
 
 
 def new_random_code(entropy: Callable[[int], bytes]) -> str:
@@ -33,5 +35,4 @@ def hash_random_code(code: str) -> str:
 
 
 def _normalized(code: str) -> str:
-    # Word processors and notes turn hyphens into dashes.
-    return re.sub(r"[\s\-\u2010-\u2015\u200b]", "", code).lower()
+    return _SEPARATOR.sub("", code).lower()

@@ -94,6 +94,7 @@ class Application(Klein):
         # Werkzeug would use the Host header in redirects to corrected addresses.
         self.url_map.strict_slashes = False
         self.url_map.merge_slashes = False
+        self._matcher = self.url_map.bind("")
         Klein.handle_errors(self, Exception)(cast(Any, self._handle_error))
 
     def route(  # type: ignore[override]
@@ -162,7 +163,7 @@ class Application(Klein):
         """Return the route of a request, or None if the response will be an error."""
         text = unquote(path.decode("ascii", "replace"), errors="replace")
         try:
-            endpoint, _ = self.url_map.bind("").match(text, method.decode("ascii", "replace"))
+            endpoint, _ = self._matcher.match(text, method.decode("ascii", "replace"))
         except HTTPException:
             return None
         return self._routes[endpoint]
@@ -251,7 +252,7 @@ class Application(Klein):
     async def verify_basic_credentials(self, request: WebRequest) -> Account:
         """Return the account of HTTP Basic authentication (RFC 7617). Raises WebError."""
         challenge = {"www-authenticate": 'Basic realm="PennCloud", charset="UTF-8"'}
-        if request.basic_credentials is None:
+        if (credentials := request.basic_credentials) is None:
             raise WebError(401, "Please log in with your username and an app password.", challenge)
         authenticator = self._context.cloud.authenticator
         # A transfer does not log in again, because the failed attempts of strangers could end it.
@@ -260,7 +261,7 @@ class Application(Klein):
             if account is None:
                 raise WebError(401, "Please log in again.", challenge)
             return account
-        login, password = request.basic_credentials
+        login, password = credentials
         name = self._context.cloud.mail.addresses.user_name(login)
         try:
             found = await authenticator.log_in_program(name, password, request.client_address)
@@ -319,6 +320,8 @@ class Application(Klein):
         Klein cancels routes when the client closes the connection. A partial change would be correct,
         because a crash can leave one too, but it would have to be repaired.
         """
+        if response.called:
+            return response
         outer: Deferred[Any] = Deferred()
 
         def done(result: Any) -> None:

@@ -73,6 +73,11 @@ class Body:
         # Called before the first read, to send "100 Continue".
         self._on_first_read = on_first_read
 
+    @property
+    def is_one_piece(self) -> bool:
+        """Whether the next read returns all that is left."""
+        return self.is_complete and len(self._pieces) == 1
+
     async def read(self) -> bytes:
         """Return the next piece, or b"" at the end.
 

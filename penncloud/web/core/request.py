@@ -25,7 +25,7 @@ from typing import Any, AnyStr, Final, Protocol, TypeVar
 from urllib.parse import unquote_to_bytes
 
 import msgspec
-from twisted.web.http import datetimeToString, parse_qs
+from twisted.web.http import datetimeToString
 
 from penncloud.platform import tracing
 from penncloud.platform.direct_http import Client, Forwarding
@@ -105,7 +105,6 @@ class WebRequest(ClientRequest):
         self.proxied_client: Client | None = None if forwarding is None else forwarding.client
         self.environment = site.environment
         self._clock: Any = site.environment.reactor
-        self.args = parse_qs(self.uri.partition(b"?")[2], True) if b"?" in self.uri else {}
         self.body = Body(self._clock, head.length, 0, _do_nothing, _do_nothing)
         self.rights = HeldRights(self._clock)
         self.password_login: ConnectionLogin | None = None
@@ -131,6 +130,7 @@ class WebRequest(ClientRequest):
         self._expects_continue = head.expects_continue
         self._flow_control: FlowControl | None = None
         self._form: Form | None = None
+        self._query: Form | None = None
 
     # Called by channel and site: head_received, accept_body or refuse, body_awaited, handleContentChunk for
     # each part, requestReceived.
@@ -341,7 +341,12 @@ class WebRequest(ClientRequest):
 
     async def load(self) -> None:
         """Receive the whole body into `data`. Raises the errors of `Body.read`."""
-        self.data = await join_pieces(self.body)
+        if self.body.length == 0:
+            return
+        if self.body.is_one_piece:
+            self.data = await self.body.read()
+        else:
+            self.data = await join_pieces(self.body)
 
     async def load_small(self, max_bytes: int) -> bytes | None:
         """Receive and return the body of a streamed route, or None if it may be larger than `max_bytes`."""
@@ -386,7 +391,9 @@ class WebRequest(ClientRequest):
 
     @property
     def query(self) -> Form:
-        return parse_form(self.uri.partition(b"?")[2])
+        if self._query is None:
+            self._query = parse_form(self.uri.partition(b"?")[2])
+        return self._query
 
     def getHeader(self, key: AnyStr) -> AnyStr | None:
         """Return the last value of a header, as text if `key` is text."""
