@@ -65,7 +65,8 @@ class ImapConnections:
         self._sessions[session] = self._reactor.seconds()
         key = client_key(session.client)
         if self._waiting and len(self._sessions) > self._table.limit:
-            self._turn_away(next(reversed(max(self._waiting.values(), key=len))))
+            longest = max(self._waiting.values(), key=len)
+            self._turn_away(next(reversed(longest)))
         if key not in self._waiting and self._can_greet(session):
             self._greet(session)
             return

@@ -21,6 +21,7 @@ from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Cluster, Imap
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.authentication import MAX_WAITING_LOGINS_PER_CLIENT
+from penncloud.services.identity.logins.sessions import csrf_token
 from tests.web.frontend import QUICK, environment_for, start_frontend
 
 PASSWORD = "correct horse battery"
@@ -96,6 +97,19 @@ class CrowdTests(SynchronousTestCase):
         self.wait(2)
         self.assertEqual(self.hashes, 10)
         self.assertEqual({status(each) for each in guesses}, {b"401", b"429", b"503"})
+
+    def test_waiting_browsers_are_refused_in_a_row_without_overflowing_the_stack(self):
+        self.create(["anna"])
+        visitor = "a" * 32
+        form = f"csrf={csrf_token(visitor)}&name=anna&password=wrong"
+        text = (
+            f"POST /login HTTP/1.1\r\nHost: localhost\r\nCookie: penncloud_visitor={visitor}\r\n"
+            f"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {len(form)}\r\n\r\n{form}"
+        )
+        for count in (9, 100):
+            guesses = [self.connect(self.frontend.site, text) for _ in range(count)]
+            self.wait(2)
+        self.assertEqual([status(each) for each in guesses[1:]], [b"429"] * 99)
 
     def test_app_passwords_and_other_addresses_do_not_wait_for_a_flood(self):
         self.create(["anna"])
