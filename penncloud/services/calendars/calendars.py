@@ -92,14 +92,17 @@ class Calendars:
             CLEANUP,
             "Calendar",
         )
-        self._seen: RowCache[str, Sequence[CalendarView[BusyTimes]]] = RowCache(
+        # By the user, and by the key of one shared calendar or "" for all calendars.
+        self._seen: RowCache[tuple[str, str], Sequence[CalendarView[BusyTimes]]] = RowCache(
             common.table, _KEPT_BYTES, common.environment.now, _size_of
         )
 
     async def of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return all that a user sees: the own ones, the default first, and then those of others."""
         # Copies, because a view follows its own writes.
-        return [evolve(each) for each in await self._seen.get(user, partial(self._read_all, user))]
+        return [
+            evolve(each) for each in await self._seen.get((user, ""), partial(self._read_all, user))
+        ]
 
     async def _read_all(self, user: str) -> list[CalendarView[BusyTimes]]:
         own, shared = await both(self.owned_by(user), self._shared_with(user))
@@ -140,14 +143,17 @@ class Calendars:
         if owner == ROOMS and name != DEFAULT:
             return await self._room(user, await self.collections.get(ROOMS, name))
         if owner != user and is_valid_name(owner):
-            try:
-                collection = await self.collections.get(owner, name)
-            except NoSuchCollection:
-                pass  # The answer is the same as without a right.
-            else:
-                if view := await self._shared(user, collection):
-                    return view
+            read = partial(self._read_shared, user, owner, name)
+            for view in await self._seen.get((user, key), read):
+                return evolve(view)
         raise NoSuchCollection(f"“{key}” does not exist")
+
+    async def _read_shared(self, user: str, owner: str, name: str) -> list[CalendarView[BusyTimes]]:
+        try:
+            collection = await self.collections.get(owner, name)
+        except NoSuchCollection:
+            return []  # The answer is the same as without a right.
+        return [view] if (view := await self._shared(user, collection)) else []
 
     async def create(
         self,

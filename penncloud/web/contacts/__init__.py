@@ -8,6 +8,7 @@ from typing import Final
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.collections.collections import BadCollection, BadObject, NoSuchCollection
 from penncloud.services.contacts.contacts import NoSuchContact, StaleContact
+from penncloud.services.contacts.feature import contact_path
 from penncloud.services.contacts.imports import MAX_IMPORT_BYTES
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.web.contacts._api import api
@@ -29,6 +30,7 @@ _CARD: Final = "/contacts/books/<key>/cards/<name>"
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.templates.globals["contact_path"] = contact_path
     context.navigation.add("Contacts", "/contacts", icon="people")
     api.mount(app, context)
     get = partial(app.route, errors=_ERRORS)

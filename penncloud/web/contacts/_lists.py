@@ -2,51 +2,73 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import RowCache
+from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import NoSuchCollection
+from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.feature import contact_path
-from penncloud.services.contacts.finding import all_groups, find_contacts
+from penncloud.services.contacts.finding import Listing, all_groups, find_contacts
 from penncloud.services.contacts.groups import rename_group
 from penncloud.services.contacts.index import MAX_LABEL_CHARS
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import Pages
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 PAGE_CONTACTS: Final = 100
+_KEPT_BYTES: Final = 8 * 1024 * 1024
+
+# All address books, the names of all groups, and the contacts of the page.
+_Page = tuple[Sequence[AddressBook[Read]], Sequence[str], Listing]
 
 
 class ListPages(Pages):
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._pages: RowCache[tuple[str, ...], _Page] = RowCache(
+            context.table, _KEPT_BYTES, context.environment.now
+        )
+
     async def show(self, request: WebRequest) -> bytes:
         query = request.query
         key, group, after = (query.text(each, "") for each in ("book", "group", "after"))
         text = query.text("q", "").strip()
-        books = await self._cloud.address_books.of(request.login.name)
-        own = [each for each in books if each.can_write]
-        chosen = [each for each in books if each.key == key] if key else own
-        if not chosen:
-            raise NoSuchCollection("this address book does not exist")
-        book, group = chosen[0], "" if text else group
-        listing = await find_contacts(chosen, after, PAGE_CONTACTS, text=text, group=group)
+        group = "" if text else group
+        asked = request.login.name, key, group, text, after
+        books, groups, listing = await self._pages.get(asked, partial(self._read, *asked))
         place = {name: x for name, x in {"book": key, "group": group, "q": text}.items() if x}
         deleted = query.text("deleted", ""), query.text("from", "")
         return await self._context.long_page(
             request,
             "contacts/list.html",
             books=books,
-            book=book if key else None,
-            groups=await all_groups(own),
+            book=next((each for each in books if each.key == key), None),
+            groups=groups,
             group=group,
             text=text,
             listing=listing,
-            contact_path=contact_path,
             first_url=f"/contacts?{urlencode(place)}" if after else "",
             next_url=f"/contacts?{urlencode(place | {'after': listing.next})}",
             undo_url=f"{contact_path(deleted[1], deleted[0])}/undo" if all(deleted) else "",
             max_label_chars=MAX_LABEL_CHARS,
         )
+
+    async def _read(self, user: str, key: str, group: str, text: str, after: str) -> _Page:
+        books = await self._cloud.address_books.of(user)
+        own = [each for each in books if each.can_write]
+        chosen = [each for each in books if each.key == key] if key else own
+        if not chosen:
+            raise NoSuchCollection("this address book does not exist")
+        groups, listing = await both(
+            all_groups(own), find_contacts(chosen, after, PAGE_CONTACTS, text=text, group=group)
+        )
+        return books, groups, listing
 
     async def change_group(self, request: WebRequest) -> bytes:
         """Rename or delete a group in all address books."""
