@@ -8,7 +8,7 @@ the user may no longer see reaches nobody, even if it was never cleared.
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from typing import ClassVar, Final, Literal
@@ -253,10 +253,13 @@ class Notifications:
         row, sources = self._row(user), only or self.sources
         loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
         settings, stored = loaded[SETTINGS].value or Settings(), loaded.page(_NEW).values()
-        wanted = [each for each in stored if settings.level(each.kind) != "off"]
+        wanted = defaultdict(list)
+        for each in stored:
+            if settings.level(each.kind) != "off":
+                wanted[each.source].append(each)
         questions = {}
         for source in sources:
-            own = [each for each in wanted if each.source == source.name]
+            own = wanted[source.name]
             digest = hashlib.sha256(msgspec.json.encode((own, settings))).digest()
             questions[user, source.name, digest] = partial(source.current, user, own, settings)
         answers = await self._answers.get_many(questions)

@@ -27,7 +27,7 @@ from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.scheduling.dispatch import SENDING
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
-from penncloud.services.calendars.search import EVENT, search_events
+from penncloud.services.calendars.search import EVENT, EventSearch
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.common import Common
@@ -48,6 +48,7 @@ class CalendarsFeature(Feature):
         self._common = common
         self.calendars = Calendars(common, lambda: self.scheduling)
         self.scheduling: Scheduling = Scheduling(common, self.calendars, common.offered(Post))
+        self._search = EventSearch(common, self.calendars)
         self.editor = Editor(common)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
@@ -74,9 +75,7 @@ class CalendarsFeature(Feature):
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        return await search_events(
-            self._common, self.calendars, user, query, limit=limit, after=after
-        )
+        return await self._search.find(user, query, limit=limit, after=after)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         if is_member:

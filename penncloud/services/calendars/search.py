@@ -2,66 +2,114 @@
 
 from __future__ import annotations
 
+import heapq
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from datetime import tzinfo
+from itertools import islice, repeat
 from math import inf
 from typing import Final
 
+from attrs import frozen
+
+from penncloud.platform.cache import Cache
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery
+from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.view import CalendarView, Item, event_url
-from penncloud.services.calendars.word_index import hits, texts_of
+from penncloud.services.calendars.word_index import MAX_HITS, hits, texts_of
 from penncloud.services.common import Common
 
 EVENT: Final = ResultKind("event", "Events", "calendar")
 _MAX_CHECKED: Final = 200  # objects that one page reads
 _MAX_TEXT_CHARACTERS: Final = 20_000
+# If one word is in fewer events, reading these is faster than looking up the other words.
+_FEW_HITS: Final = 16
+_KEPT_BYTES: Final = 4 * 1024 * 1024
+_HIT_BYTES: Final = 200
+# For the order, time passes in such steps. So the suggestions and pages of a search can share it.
+_KEPT_S: Final = 300
 
 
-async def search_events(
-    common: Common, calendars: Calendars, user: str, query: SearchQuery, *, limit: int, after: str
-) -> Found:
-    if after and not (after.isdecimal() and len(after) < 9):
-        raise BadQuery("This position in the results is invalid.")
-    if query.filters or not query.ranges:
-        return Found()
-    seen, person = await both(calendars.of(user), common.people.get(user))
-    views = [each.require(Read) for each in seen if each.can_read and each.collection.count]
-    now = common.environment.now()
-    valid_until(0)  # The order depends on the time.
-    found = await gather_limited(8, (_candidates(view, query, now) for view in views))
-    ordered = sorted(
-        (distance, number, name)
-        for number, (names, _) in enumerate(found)
-        for name, distance in names.items()
-    )
-    position, results = int(after or 0), list[Result]()
-    stop = min(len(ordered), position + _MAX_CHECKED)
-    while position < stop and len(results) < limit:
-        some = ordered[position : min(stop, position + limit - len(results))]
-        items = await gather(views[number].get_many([name]) for _, number, name in some)
-        for (_, number, _), item in zip(some, items, strict=True):
-            if item and (result := _result(views[number], item[0], query, now, person.zone)):
-                results.append(result)
-        position += len(some)
-    has_more = position < len(ordered)
-    note = "" if all(x for _, x in found) else "Very many events match. Add a word to see all."
-    return Found(results, has_more, str(position) if has_more else "", note)
+@frozen
+class _Candidates:
+    """The objects of one calendar that may match, by their distance from now."""
+
+    distances: Sequence[float]
+    names: Sequence[str]
+    is_complete: bool
 
 
-async def _candidates(
-    view: CalendarView[Read], query: SearchQuery, now: float
-) -> tuple[dict[str, float], bool]:
-    found = await gather(hits(view.stored(), x, now, view.user) for x in query.ranges)
-    complete = [names for names, is_complete in found if is_complete]
+class EventSearch:
+    def __init__(self, common: Common, calendars: Calendars) -> None:
+        self._common = common
+        self._calendars = calendars
+        self._kept: Cache[Hashable, _Candidates] = Cache(_KEPT_BYTES)
+
+    async def find(self, user: str, query: SearchQuery, *, limit: int, after: str) -> Found:
+        if after and not (after.isdecimal() and len(after) < 9):
+            raise BadQuery("This position in the results is invalid.")
+        if query.filters or not (ranges := tuple(query.ranges)):
+            return Found()
+        seen, person = await both(self._calendars.of(user), self._common.people.get(user))
+        views = [each.require(Read) for each in seen if each.can_read and each.collection.count]
+        now = self._common.environment.now()
+        valid_until(0)  # Each result has its next occurrence.
+        found = await gather_limited(
+            8, (self._candidates(view, ranges, now - now % _KEPT_S) for view in views)
+        )
+        position, results = int(after or 0), list[Result]()
+        ordered = heapq.merge(*(zip(x.distances, repeat(i), x.names) for i, x in enumerate(found)))
+        following = islice(ordered, position, position + _MAX_CHECKED)
+        while some := [each[1:] for each in islice(following, limit - len(results))]:
+            items = await _read(views, some)
+            for number, name in some:
+                item = items.get((number, name))
+                if item and (result := _result(views[number], item, query, now, person.zone)):
+                    results.append(result)
+            position += len(some)
+        has_more = position < sum(len(each.names) for each in found)
+        is_complete = all(each.is_complete for each in found)
+        note = "" if is_complete else "Very many events match. Add a word to see all."
+        return Found(results, has_more, str(position) if has_more else "", note)
+
+    async def _candidates(
+        self, view: CalendarView[Read], ranges: tuple[TermRange, ...], now: float
+    ) -> _Candidates:
+        key, version = (view.user, view.key, ranges), (view.collection.id, view.token, now)
+        if (found := self._kept.get(key, version)) is None:
+            found = await _look_up(view, ranges, now)
+            texts = [*found.names, *(each.start + each.stop for each in ranges)]
+            size_bytes = _HIT_BYTES * len(texts) + sum(map(len, texts))
+            self._kept.put(key, found, version, size_bytes=size_bytes)
+        return found
+
+
+async def _look_up(
+    view: CalendarView[Read], ranges: Sequence[TermRange], now: float
+) -> _Candidates:
+    for limit in (_FEW_HITS, MAX_HITS) if len(ranges) > 1 else (MAX_HITS,):
+        found = await gather(hits(view.stored(), x, now, view.user, limit) for x in ranges)
+        if complete := [names for names, is_complete in found if is_complete]:
+            break
     first, *others = complete or [found[0][0]]
-    return {x: first[x] for x in first if all(x in each for each in others)}, bool(complete)
+    names = sorted(sorted(set(first).intersection(*others)), key=first.__getitem__)
+    return _Candidates([first[name] for name in names], names, bool(complete))
+
+
+async def _read(
+    views: Sequence[CalendarView[Read]], wanted: Sequence[tuple[int, str]]
+) -> dict[tuple[int, str], Item]:
+    """Return objects by the number of their calendar and their name, with one request for each calendar."""
+    numbers = sorted({number for number, _ in wanted})
+    found = await gather(views[i].get_many([x for at, x in wanted if at == i]) for i in numbers)
+    return {(i, x.name): x for i, items in zip(numbers, found, strict=True) for x in items}
 
 
 def _result(

@@ -40,7 +40,7 @@ def word_entries(content: CalendarObject, author: str = "") -> dict[str, bytes]:
 
 
 async def hits(
-    contents: Contents, terms: TermRange, now: float, user: str
+    contents: Contents, terms: TermRange, now: float, user: str, limit: int
 ) -> tuple[dict[str, float], bool]:
     """Return the objects with one of the terms, each with its distance from now, and whether that is all."""
     start = terms.start[:_MAX_WORD_CHARACTERS]
@@ -49,11 +49,12 @@ async def hits(
     stop = start + "\1" if stop in (start, start + "\0") else stop
     found: dict[str, float] = {}
     count = 0
-    async for _, name, span in contents.index(_SPAN, _PREFIX + start, _PREFIX + stop):
+    ranges = [(_PREFIX + start, _PREFIX + stop)]
+    async for _, name, span in contents.index_ranges(_SPAN, ranges, limit):
         first_s, last_s, author = span
         if author not in ("", user) and user != contents.collection.owner:
             continue  # Even a link to more results would tell that a private event has the word.
         found[name] = max((first_s or now) - now, now - (last_s or now), 0)
-        if (count := count + 1) == MAX_HITS:
+        if (count := count + 1) == limit:
             return found, False
     return found, True

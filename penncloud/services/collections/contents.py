@@ -78,12 +78,12 @@ class Contents:
                 yield key, name, codec.decode(value)
 
     async def index_ranges(
-        self, codec: Codec[_V], ranges: Sequence[tuple[str, str]]
+        self, codec: Codec[_V], ranges: Sequence[tuple[str, str]], expected: int = PAGE_CELLS
     ) -> AsyncIterator[tuple[str, str, _V]]:
-        """Yield `index` for a few pairs of start and stop. If they are short, that takes one request."""
+        """Yield `index` for a few pairs of start and stop. One request reads `expected` entries of each."""
         index = INDEX.under(self.collection.id)
         spans = [index.since(start).before(stop) for start, stop in ranges]
-        limit = min(PAGE_CELLS, MAX_SCAN_CELLS // len(spans))
+        limit = min(expected, PAGE_CELLS, MAX_SCAN_CELLS // len(spans))
         loaded = await self._row.load([], [each.first(limit) for each in spans])
         for span in spans:
             page = loaded.page(span)

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Mapping
+from functools import partial
+from itertools import islice
 from typing import Final
 from urllib.parse import quote
 
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.declarations import ExportedFile, Feature
 from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
@@ -32,13 +35,14 @@ from penncloud.services.contacts.books import (
 from penncloud.services.contacts.contacts import Contacts
 from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.exports import as_vcards
-from penncloud.services.contacts.finding import MAX_CANDIDATES, search_contacts
+from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_contacts
 from penncloud.services.contacts.imports import ImportReport, add_missing
 from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.cooperation import BirthdayCalendar
 
 CONTACT: Final = ResultKind("contact", "Contacts", "account", page="/contacts")
+_KEPT_BYTES: Final = 4 * 1024 * 1024
 
 
 class ContactsFeature(Feature):
@@ -54,6 +58,9 @@ class ContactsFeature(Feature):
         self.books = AddressBooks(common)
         self.contacts = Contacts(common, self.books)
         self._birthdays = common.offered(BirthdayCalendar)
+        self._found: RowCache[tuple[str, str], Listing] = RowCache(
+            common.table, _KEPT_BYTES, common.environment.now
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {CLEANUP: self.contacts.clean_up, BIRTHDAYS: self.copy_birthdays}
@@ -71,10 +78,14 @@ class ContactsFeature(Feature):
     ) -> Found:
         if query.filters or not query.words:
             return Found()
-        books = await self.books.own(user)
-        listing = await search_contacts(books, " ".join(query.words), MAX_CANDIDATES)
-        found = [x for x in listing.contacts if not query.excludes(" ".join(x.words))]
+        text = " ".join(query.words)
+        listing = await self._found.get((user, text), partial(self._find, user, text))
+        wanted = (x for x in listing.contacts if not query.excludes(" ".join(x.words)))
+        found = list(islice(wanted, limit + 1))
         return Found([_result(each) for each in found[:limit]], len(found) > limit)
+
+    async def _find(self, user: str, text: str) -> Listing:
+        return await search_contacts(await self.books.own(user), text, MAX_CANDIDATES)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         taken = set[str]()

@@ -114,7 +114,7 @@ def _usable(contact: Summary) -> list[str]:
 
 
 def _listing(found: list[Summary], after: str, limit: int) -> Listing:
-    following = {x.position: x for x in found if x.position > after}
+    following = {position: x for x in found if (position := x.position) > after}
     contacts = [following[each] for each in sorted(following)]
     last = contacts[limit - 1].position.replace("\0", "\t") if len(contacts) > limit else ""
     return Listing(contacts[:limit], last)
