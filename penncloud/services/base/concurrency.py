@@ -50,7 +50,7 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
     coroutines = list(coroutines)
     if len(coroutines) <= 1:  # the usual case, in which Deferreds would only take time
         return [await coroutines[0]] if coroutines else []
-    outcomes: list[Any] = [copy_context().run(_begin, each) for each in coroutines]
+    outcomes: list[Any] = [copy_context().run(begin, each) for each in coroutines]
     waiting = {at: each for at, each in enumerate(outcomes) if type(each) is Deferred}
     if waiting:
         ended = await DeferredList(waiting.values(), consumeErrors=True)
@@ -62,7 +62,7 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
     return outcomes
 
 
-def _begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
+def begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
     """Return the outcome of a coroutine, or a Deferred if it has to wait.
 
     Reads from a replica in this process do not wait, and take less time than a Deferred.

@@ -52,9 +52,8 @@ class ReadAhead:
         self._table = table
         self._rows: dict[bytes, _Row] = {}
         self._generation = 0
-        self._reading: object = (
-            None  # a computation that began before everything in `_rows` was read
-        )
+        # A computation that began before everything in `_rows` was read.
+        self._reading: object = None
 
     @property
     def generation(self) -> int:

@@ -30,7 +30,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services.base.concurrency import _begin as begin
+from penncloud.services.base.concurrency import begin
 from penncloud.services.identity.logins.login_watches import LoginWatches, WatchedLogin
 from penncloud.services.identity.logins.sessions import Session, Sessions
 from penncloud.store.table import Table, Unavailable

@@ -20,7 +20,7 @@ from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 
-from penncloud.services.base.concurrency import _begin as begin
+from penncloud.services.base.concurrency import begin
 from penncloud.services.base.records import Row
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.store.table import Table

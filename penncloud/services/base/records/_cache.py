@@ -102,42 +102,42 @@ class RowCache(Generic[_K, _V]):
         `RowCache`. For anything else, such as the clock, it calls `valid_until`. Errors are not kept.
         """
         rows, kept = self._known.get(key) or ((), None)
-        try:
-            stamps = await self._table.row_stamps(rows, deadline_s=_STAMPS_S) if rows else []
-        except (Unavailable, StorageFailed):
-            # The function has its own deadlines, and may not need the row that does not answer.
-            self._known.discard(key)
-            stamps = [0] * len(rows)
-        if kept is None or kept.stamps != stamps or kept.until <= self._now():
-            return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
-        if (outer := current_reading()) is not None:
-            outer.add(rows, kept.size_bytes, kept.until)
-        return kept.value
+        stamps = await self._stamps(rows, (key,))
+        if kept is not None and self._reuse(kept, rows, stamps):
+            return kept.value
+        return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
 
     async def get_many(self, computes: Mapping[_K, Callable[[], Awaitable[_V]]]) -> list[_V]:
         """Like `get` for independent results, such as the parts of a page. They share the round trip."""
         known = {key: self._known.get(key) or ((), None) for key in computes}
-        asked = list({row: None for rows, _ in known.values() for row in rows})
-        if len(asked) > MAX_STAMP_ROWS:
-            return await gather(self.get(*each) for each in computes.items())
-        stamps = {}
-        try:
-            if asked:
-                found = await self._table.row_stamps(asked, deadline_s=_STAMPS_S)
-                stamps = dict(zip(asked, found, strict=True))
-        except (Unavailable, StorageFailed):
-            for key in known:
-                self._known.discard(key)
-        now, outer, values = self._now(), current_reading(), dict[_K, _V]()
-        for key, (rows, kept) in known.items():
-            if kept and kept.until > now and kept.stamps == list(map(stamps.get, rows)):
-                values[key] = kept.value
-                if outer is not None:
-                    outer.add(rows, kept.size_bytes, kept.until)
+        asked = tuple({row: None for rows, _ in known.values() for row in rows})
+        stamps = dict(zip(asked, await self._stamps(asked, known), strict=True))
+        values = {
+            key: kept.value
+            for key, (rows, kept) in known.items()
+            if kept is not None and self._reuse(kept, rows, [stamps[row] for row in rows])
+        }
         if missing := [key for key in known if key not in values]:
             computed = await gather(self._compute(key, computes[key], stamps) for key in missing)
             values.update(zip(missing, computed, strict=True))
         return [values[key] for key in known]
+
+    async def _stamps(self, rows: tuple[bytes, ...], keys: Iterable[_K]) -> list[int]:
+        try:
+            return await self._table.row_stamps(rows, deadline_s=_STAMPS_S) if rows else []
+        except (Unavailable, StorageFailed):
+            # A function has its own deadlines, and may not need the row that does not answer.
+            for key in keys:
+                self._known.discard(key)
+            return [0] * len(rows)
+
+    def _reuse(self, kept: _Result[_V], rows: tuple[bytes, ...], stamps: list[int]) -> bool:
+        """Return whether a result is current. If so, an outer computation depends on its rows."""
+        if kept.stamps != stamps or kept.until <= self._now():
+            return False
+        if (outer := current_reading()) is not None:
+            outer.add(rows, kept.size_bytes, kept.until)
+        return True
 
     async def _compute(
         self, key: _K, compute: Callable[[], Awaitable[_V]], before: dict[bytes, int]

@@ -14,8 +14,8 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.records._columns import Column, Columns, Record
-from penncloud.services.base.records._rows import Loaded, ReadOnlyRow, Records
-from penncloud.store.table import PAGE_CELLS, Range, SubOperation
+from penncloud.services.base.records._rows import ReadOnlyRow, Records
+from penncloud.store.table import PAGE_CELLS, SubOperation
 
 _V = TypeVar("_V")
 
@@ -44,17 +44,11 @@ class ChangeLog(Generic[_V]):
 
     async def read(self, row: ReadOnlyRow, position: int, limit: int) -> Records[int, _V]:
         """Return a page of the entries after a position, with one request. Raises LogExpired."""
-        return (await self.read_with(row, position, limit, ()))[0]
-
-    async def read_with(
-        self, row: ReadOnlyRow, position: int, limit: int, ranges: Sequence[Range]
-    ) -> tuple[Records[int, _V], Loaded]:
-        """Like `read`, and load the pages of further spans in the same request, before the log."""
         span = self.entries.after(position)
-        loaded = await row.load([self.floor] if self.floor else [], [*ranges, span.first(limit)])
+        loaded = await row.load([self.floor] if self.floor else [], [span.first(limit)])
         if self.floor is not None and (floor := loaded[self.floor].value_or(0)) > position:
             raise LogExpired(floor)
-        return loaded.page(span), loaded
+        return loaded.page(span)
 
     async def follow(
         self, row: ReadOnlyRow, position: int, page_size: int = PAGE_CELLS
