@@ -41,8 +41,9 @@ _CONTROL: Final = re.compile(r"[\0-\x08\x0e-\x1a\x1c-\x1f\x7f]")
 _MAX_KINDS_OF_CONTROLS: Final = 3
 # Soft hyphens, PDFium's mark for a hyphen at the end of a line, and the colours of terminals.
 _WITHIN_WORDS: Final = re.compile(r"[\xad\ufffe]|\x1b\[[0-9;]{0,30}[A-Za-z]")
+_BASE64_CHARS: Final = 200
 # Control characters, and pictures or keys in Base64.
-_NO_WORDS: Final = re.compile(r"[\0-\x1f\x7f-\x9f]|[A-Za-z0-9+/]{200,}")
+_NO_WORDS: Final = re.compile(rf"[\0-\x1f\x7f-\x9f]|[A-Za-z0-9+/]{{{_BASE64_CHARS},}}")
 _INLINE_TAG: Final = re.compile(
     r"[abisu]|abbr|bd[io]|big|cite|code|del|em|font|ins|kbd|mark|small|span|strong|var|wbr"
 )
@@ -100,7 +101,7 @@ def read_text(extension: str, content: bytes) -> tuple[bytes, str]:
     size, problem = 0, "this file has no text"
     try:
         for piece in _read(extension, content):
-            pieces.append(re.sub(r"\s+", " ", piece))
+            pieces.append(re.sub(r"\s\s+", " ", piece))
             size += len(pieces[-1])
             if size > MAX_TEXT_BYTES or time.process_time() > end_s:
                 break
@@ -108,7 +109,10 @@ def read_text(extension: str, content: bytes) -> tuple[bytes, str]:
         problem = "this file has a password"
     except Exception:  # noqa: BLE001 - libraries raise anything for damaged files
         problem = "this file is damaged, or its format is not supported"
-    words = _NO_WORDS.sub(" ", _WITHIN_WORDS.sub("", "".join(pieces))).split()
+    words = "".join(pieces).split()
+    # Few texts have anything to remove, and the patterns take most of the time.
+    if not all(map(str.isprintable, words)) or max(map(len, words), default=0) >= _BASE64_CHARS:
+        words = _NO_WORDS.sub(" ", _WITHIN_WORDS.sub("", " ".join(words))).split()
     text = " ".join(words).encode("utf-8", "ignore")[:MAX_TEXT_BYTES]
     return text, "" if text else problem
 

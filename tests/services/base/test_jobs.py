@@ -109,6 +109,15 @@ class SchedulingTests(JobsCase):
         self.assertEqual((self.keys(), self.times()), (["a/b é"], [100]))
         self.assertEqual(self.table.columns(KIND.row), [])
 
+    def test_jobs_that_are_due_later_are_not_all_read(self):
+        server, read = self.serve(), []
+        for count in (10, 100):
+            for number in range(count):
+                self.do(self.jobs.schedule(KIND, f"{count}.{number}", 1000))
+            self.advance(1)
+            read.append(len(server.runner.first_due[KIND]))
+        self.assertEqual(read[0], read[1])
+
     def test_scheduling_twice_is_one_job(self):
         for _ in range(2):
             self.do(self.jobs.schedule(KIND, "ann"))

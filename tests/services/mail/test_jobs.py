@@ -128,6 +128,15 @@ class IndexingTests(TestCase):
         self.assertEqual(round(waited_s), MAX_WAIT_S)
         self.assertEqual(await self.unindexed(), 0)
 
+    async def test_burst_causes_few_runs(self):
+        runs = []
+        for _ in range(16):
+            await self.deliver(8)
+            runs += await self.world.run_jobs(QUIET_S / 2)
+        self.assertEqual(runs, [("mail-indexing", "bob")])
+        await self.world.run_jobs(MAX_WAIT_S)
+        self.assertEqual(await self.unindexed(), 0)
+
     async def test_large_backlog_is_left_to_the_indexing_job(self):
         self.patch(index, "_NEW_PER_SEGMENT", 1)
         await self.deliver(12)

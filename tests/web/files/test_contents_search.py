@@ -10,7 +10,7 @@ from penncloud.services.files import word_search
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.search import word_index
 from penncloud.services.files.tree.changes import RECENT
-from penncloud.services.files.tree.entries import ROOT, Item
+from penncloud.services.files.tree.entries import ROOT, VISITOR, Item
 from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
 from penncloud.services.files.writing.uploads import Uploads
@@ -141,6 +141,14 @@ class FindingTests(SearchCase):
             await trash.restore(each.id)
         self.assertEqual(await self.paths("sam", "helium"), ["b.txt", "box/a.txt"])
 
+    async def test_new_files_take_one_run_of_the_job(self):
+        await self.put("sam", "a.jpg", b"photo")
+        await self.wait()
+        await self.put("sam", "b.jpg", b"photo")
+        await self.put("sam", "b.txt", b"helium")
+        self.assertIsNone(await self.cloud.jobs.handlers[INDEXING]("sam"))
+        self.assertTrue(await self.is_in_index("sam", "helium"))
+
     async def test_unreadable_file_is_read_once(self):
         await self.put("sam", "a.pdf", b"%PDF-1.4 damaged")
         await self.put("sam", "b.txt", b"helium")
@@ -162,6 +170,24 @@ class AccessTests(SearchCase):
         await self.cloud.groups.remove("lab", "bob")
         for user, expected in (("rita", ["lab/data/a.txt"]), ("bob", []), ("sam", [])):
             self.assertEqual(await self.paths(user, "helium"), expected)
+
+    async def test_files_of_two_members_do_not_share_a_process(self):
+        await self.wait()
+        self.read.clear()
+        for number, user in enumerate(("ann", "bob", "ann", "bob")):
+            await self.put(user, f"lab/data/{number}.txt", b"helium")
+            await self.put(user, f"lab/data/{number}.jpg", b"photo")
+        self.assertEqual(len(await self.paths("ann", "helium")), 4)
+        self.assertEqual(len(self.read), 4)  # words and sizes, for each of them
+
+    async def test_each_file_of_a_visitor_has_its_own_process(self):
+        await self.wait()
+        self.read.clear()
+        for name in ("a.txt", "b.txt"):
+            await Uploads(self.cloud.files.as_owner("sam", VISITOR)).create_file(
+                ROOT, name, b"neon"
+            )
+        self.assertEqual((len(await self.paths("sam", "neon")), len(self.read)), (2, 2))
 
     async def test_only_what_is_shared_is_found_and_counted(self):
         for path in ("top", "top/open", "top/open/below", "top/closed"):

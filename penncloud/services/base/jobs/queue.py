@@ -25,7 +25,16 @@ from twisted.logger import Logger
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.records import TEXT, Column, Row, RowKind, Slot, hex_digits, json_of
+from penncloud.services.base.records import (
+    TEXT,
+    Column,
+    Records,
+    Row,
+    RowKind,
+    Slot,
+    hex_digits,
+    json_of,
+)
 from penncloud.store.table import (
     Conflict,
     MutationResult,
@@ -64,6 +73,7 @@ class JobKind:
     is_per_owner: the key is an owner, and a run without need is harmless. The sweep runs it for all owners.
     is_standing: each frontend requests a run with the empty key when it starts, for `delay_s` later.
     runs: how many one server runs at the same time. More suit a kind that mostly waits for other servers.
+    paces_itself: `report_change` does not shorten the pauses of the handler, which must be short.
     """
 
     name: str
@@ -72,6 +82,7 @@ class JobKind:
     is_per_owner: bool = False
     is_standing: bool = False
     runs: int = RUNS_PER_KIND
+    paces_itself: bool = False
 
     @property
     def row(self) -> bytes:
@@ -259,8 +270,12 @@ class Jobs:
     ) -> list[DueJob]:
         """Return the running jobs of a kind, and then those that are due first, from a position on."""
         found = await self._row(kind).take((_FAILING if only_failing else _DUE).since(start), limit)
-        jobs = zip(found.keys(), found.values(), strict=True)
-        return [DueJob(*position, job.lease, job.failures > 0) for position, job in jobs]
+        return _due_jobs(found)
+
+    async def peek(self, kind: JobKind, limit: int) -> tuple[list[DueJob], bool]:
+        """Return a few of `first_due`, and whether any job of the kind is failing, with one read."""
+        loaded = await self._row(kind).load((), (_DUE.first(limit), _FAILING.first(1)))
+        return _due_jobs(loaded.page(_DUE)), bool(loaded.page(_FAILING))
 
     async def delete_if_stray(self, kind: JobKind, entry: DueJob) -> None:
         """Delete an entry of the index that belongs to no job, as a damaged cell leaves it."""
@@ -322,6 +337,9 @@ class Jobs:
         now = self._now()
 
         def suitable(job: Job) -> list[float]:
+            is_pausing = job.again is not None and job.lease is None and not job.failures
+            if kind.paces_itself and is_pausing and earliest_s == 0 < latest_s:
+                return [now]  # Not `again`, which an earlier run would replace.
             return [at for at in job.requests if now + earliest_s <= max(at, now) <= now + latest_s]
 
         def add(job: Job) -> Job:
@@ -335,6 +353,11 @@ class Jobs:
 
         job = await self.change(kind, key, add, deadline_s, is_likely_new=is_likely_new)
         return max(suitable(job), default=now + latest_s)
+
+
+def _due_jobs(records: Records[Position, Job]) -> list[DueJob]:
+    jobs = zip(records.keys(), records.values(), strict=True)
+    return [DueJob(*position, job.lease, job.failures > 0) for position, job in jobs]
 
 
 def _index_columns(key: str, job: Job) -> list[Column[Job]]:

@@ -138,7 +138,7 @@ class JobRunner:
 
     async def _start_due(self, kind: JobKind, seen: dict[Lease, float]) -> float:
         """Start due jobs, and return the seconds until the next. `seen`: when each lease was first read."""
-        entries = self.first_due[kind] = await self._jobs.first_due(kind, _JOBS_PER_READ)
+        entries = self.first_due[kind] = await self._read_first(kind, len(seen))
         for ended in seen.keys() - {entry.lease for entry in entries}:
             del seen[ended]
         wait_s = _LONGEST_WAIT_S
@@ -158,6 +158,16 @@ class JobRunner:
                 await self._jobs.delete_if_stray(kind, entry)
                 wait_s = 0.0
         return wait_s
+
+    async def _read_first(self, kind: JobKind, known_leases: int) -> list[DueJob]:
+        """Return the running jobs, and at least one more than this server can start, if there are so many."""
+        limit = min(known_leases + 2 * kind.runs + 1, _JOBS_PER_READ)
+        entries, has_failing = await self._jobs.peek(kind, limit)
+        waiting = sum(entry.lease is None for entry in entries)
+        # The metrics count the failing ones.
+        if has_failing or (len(entries) == limit and waiting <= kind.runs):
+            return await self._jobs.first_due(kind, _JOBS_PER_READ)
+        return entries
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         task = Deferred.fromCoroutine(coroutine)

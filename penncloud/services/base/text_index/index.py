@@ -93,7 +93,10 @@ INDEX_STATE: Final = INDEX_CELLS.column(
 
 def terms_in(text: str) -> set[str]:
     """Return the terms of a text, for which `SearchQuery.ranges` looks."""
-    return set[str]().union(*indexed_words(fold(text)))
+    portions = indexed_words(fold(text))
+    terms = next(portions, set())
+    terms.update(*portions)
+    return terms
 
 
 class TextIndex:

@@ -109,6 +109,8 @@ class SegmentMerger:
     ) -> None:
         """Delete the cells of segments that were not published, or not completely deleted after a merge."""
         ids = {each.id for each in published}
+        if not await self._has_others(ids):
+            return
         rest: Span[tuple[str, str], bytes] = SEGMENTS
         while (first := await self._row.first(rest, max_value=1)) is not None:
             id_ = first.key[0]
@@ -121,6 +123,14 @@ class SegmentMerger:
                 except Conflict:
                     return  # It may just have been published. The next cleanup decides.
                 await self.delete([Segment(id_, 0)])
+
+    async def _has_others(self, ids: Set[str]) -> bool:
+        """Return whether there are cells before, between or behind those of these segments."""
+        gaps: list[Span[tuple[str, str], bytes]] = [SEGMENTS]
+        for each in map(SEGMENTS.under, sorted(ids)):
+            gaps[-1:] = gaps[-1].to_start_of(each), SEGMENTS.from_end_of(each)
+        loaded = await self._row.load((), [each.first(1) for each in gaps], max_value=1)
+        return any(map(loaded.page, gaps))
 
 
 def segments_to_merge(segments: Sequence[Segment], at_most: int) -> list[Segment]:

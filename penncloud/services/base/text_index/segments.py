@@ -13,6 +13,7 @@ from array import array
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from functools import lru_cache, partial
 from itertools import accumulate, groupby
 from operator import sub
 from typing import Any, Final
@@ -40,6 +41,7 @@ _BLOCK_BYTES: Final = 48 * 1024
 _CELLS_PER_WRITE: Final = 200
 _BYTES_PER_WRITE: Final = 1024 * 1024
 _TERMS_PER_SORT: Final = 5000
+_REMEMBERED_LISTS: Final = 4096
 _encode: Final = msgspec.msgpack.Encoder().encode
 _decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
 
@@ -137,14 +139,21 @@ def encode_terms(segment_id: str, postings: Postings, block_bytes: int = 0) -> l
             cells.append(SegmentCell(_TERMS[segment_id, first].put(pack(block)), first))
             cells.append(SegmentCell(_WORDS[segment_id, first].put("\n".join(block).encode())))
 
+    # Most terms are rare, so many have the same documents.
+    @lru_cache(_REMEMBERED_LISTS)
+    def encode(documents: bytes) -> tuple[msgspec.Raw, int]:
+        numbers = sorted(array("I", documents))
+        return msgspec.Raw(_encode([numbers[0], *map(sub, numbers[1:], numbers)])), len(numbers)
+
+    max_size = block_bytes or _BLOCK_BYTES
     # In parts, because other threads wait for `sorted`.
     for term in heapq.merge(*map(sorted, chunks(postings, _TERMS_PER_SORT))):
-        numbers = sorted(array("I", postings[term]))
-        if size + len(numbers) > (block_bytes or _BLOCK_BYTES):
+        value, count = encode(bytes(postings[term]))
+        if size + count > max_size:
             finish()
             block, size = {}, 0
-        block[term] = msgspec.Raw(_encode([numbers[0], *map(sub, numbers[1:], numbers)]))
-        size += len(term) + len(numbers)
+        block[term] = value
+        size += len(term) + count
     finish()
     return cells
 
@@ -166,10 +175,14 @@ def decode_numbers(value: bytes | msgspec.Raw) -> Iterator[int]:
 
 def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, Iterator[int]]]:
     """Yield the terms of a range with their sorted numbers. `blocks` is the result of `read_terms`."""
+    return ((term, decode_numbers(value)) for term, value in _encoded_terms(blocks, terms))
+
+
+def _encoded_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, msgspec.Raw]]:
     for block in map(decode_block, blocks):
         ordered = list(block)
         for term in ordered[bisect_left(ordered, terms.start) : bisect_left(ordered, terms.stop)]:
-            yield term, decode_numbers(block[term])
+            yield term, block[term]
 
 
 def merge_terms(
@@ -185,10 +198,16 @@ def merge_terms(
     """
     merged: Postings = defaultdict(bytearray)
     for each, renumbered in zip(blocks, new_numbers, strict=True):
-        for term, numbers in decode_terms(each, terms):
-            if kept := [new for number in numbers if (new := renumbered[number]) >= 0]:
-                merged[term] += array("I", kept)
+        renumber = lru_cache(_REMEMBERED_LISTS)(partial(_renumber, renumbered))
+        for term, value in _encoded_terms(each, terms):
+            if kept := renumber(bytes(value)):
+                merged[term] += kept
     return encode_terms(segment_id, merged, block_bytes)
+
+
+def _renumber(new_numbers: Sequence[int], value: bytes) -> bytes:
+    kept = [new for number in decode_numbers(value) if (new := new_numbers[number]) >= 0]
+    return array("I", kept).tobytes()
 
 
 class SegmentReader:

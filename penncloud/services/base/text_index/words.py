@@ -55,9 +55,11 @@ _MAX_GAP_CHARS: Final = 100
 def indexed_words(text: str) -> Iterator[set[str]]:
     """Yield what the index has of a folded text, in portions."""
     for piece in pieces(text):
-        chunks = set(piece.split())
-        found = set(filter(str.isalnum, filter(str.isascii, chunks)))
-        others = chunks - found
+        found = set(piece.split())
+        others = set(filterfalse(str.isalnum, found))
+        if not piece.isascii():
+            others.update(filterfalse(str.isascii, found))
+        found -= others
         found.update(_ASCII_RUN.findall(" ".join(filter(str.isascii, others))))
         if not piece.isascii():
             for run in _RUN.findall(" ".join(filterfalse(str.isascii, others))):

@@ -20,12 +20,13 @@ from penncloud.services.base.blobs import CHUNK_BYTES, is_lost
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import MAX_SOURCE_BYTES
-from penncloud.services.files.contents.texts import is_open
+from penncloud.services.files.contents.texts import by_author, is_open
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.following import (
     Positions,
     changed_files,
     continue_scan,
+    has_records_after,
     last_positions,
 )
 from penncloud.services.files.tree.index import MEDIA, latest_location
@@ -131,13 +132,17 @@ class PhotoSizes:
         new = [each for each in photos if each.id not in known]
         batch = _first_batch(new)
         operations: list[SubOperation] = [_SIZES[each].delete() for each in gone]
-        for photo, size in zip(batch, await self._measure(renderer, batch), strict=True):
-            operations.append(_SIZES[photo.id].put(_Measured(photo.blob.id, size)))
-        operations.append(_PROGRESS.put(advanced if len(batch) == len(new) else progress))
+        for group in by_author(batch):
+            for photo, size in zip(group, await self._measure(renderer, group), strict=True):
+                operations.append(_SIZES[photo.id].put(_Measured(photo.blob.id, size)))
+        reached = advanced if len(batch) == len(new) else progress
+        operations.append(_PROGRESS.put(reached))
         await self._row.mutate(operations)
         # The owner can have been deleted meanwhile.
         if not await is_open(tree):
             await self.delete()
+        if progress.size_scan is None and not await has_records_after(tree, reached.positions):
+            return None
         pause_s: float = clock.seconds() - started_s
         return tree.now() + (pause_s if batch else 0.0)
 
@@ -176,7 +181,7 @@ class PhotoSizes:
         return list(filter(None, await read_entries(tree, locations))), gone, progress
 
     async def _measure(self, renderer: Renderer, photos: Sequence[Entry]) -> list[Size | None]:
-        sizes = await self._render(renderer, photos, CHUNK_BYTES) if photos else []
+        sizes = await self._render(renderer, photos, CHUNK_BYTES)
         for number, photo in enumerate(photos):
             if sizes[number] is None and CHUNK_BYTES < photo.size <= MAX_SOURCE_BYTES:
                 [sizes[number]] = await self._render(renderer, [photo], photo.size)

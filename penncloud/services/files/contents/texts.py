@@ -7,6 +7,7 @@ A file that cannot be read has an empty text, and is not tried again either.
 from __future__ import annotations
 
 import zlib
+from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -17,10 +18,11 @@ from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.records import Codec
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import PROBLEMS
-from penncloud.services.files.tree.entries import Entry, if_exists
+from penncloud.services.files.tree.entries import VISITOR, Entry, if_exists
 from penncloud.services.files.tree.temporary_names import is_working_file
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.previews.document_reader import Source, bytes_to_read, read_documents
+from penncloud.services.previews.documents import MAX_DOCUMENT_S
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import Table
 
@@ -62,7 +64,7 @@ async def read_texts(
 ) -> list[tuple[Entry, str]]:
     """Return the words of as many files as make about `max_chars`, and at least of one.
 
-    This starts a process if necessary; see `read_documents` for `is_last_try` and the errors.
+    This starts processes if necessary; see `read_documents` for `is_last_try` and the errors.
     """
     found: list[tuple[Entry, str]] = []
     unread: list[Entry] = []
@@ -78,7 +80,25 @@ async def read_texts(
                 batch_bytes += size
         if sum(len(text) for _, text in found) >= max_chars:
             return found
-    return found + (await _read(tree, renderer, unread, is_last_try) if unread else [])
+    clock = tree.environment.reactor
+    end_s = clock.seconds() + MAX_DOCUMENT_S
+    for group in by_author(unread):
+        found += await _read(tree, renderer, group, is_last_try)
+        if clock.seconds() > end_s or sum(len(text) for _, text in found) >= max_chars:
+            break
+    return found
+
+
+def by_author(files: Sequence[Entry]) -> list[list[Entry]]:
+    """Divide the files of an owner into groups that may share a process.
+
+    A file that takes its process over could return the others as its own words, and whoever can add to one
+    shared folder could then search for them. So a file of a visitor or an unknown author stays alone.
+    """
+    groups = defaultdict(list)
+    for file in files:
+        groups[file.author, file.id if file.author in ("", VISITOR) else ""].append(file)
+    return list(groups.values())
 
 
 async def _read(

@@ -81,6 +81,6 @@ async def trim_logs(tree: Tree[Edit], followers: Sequence[Positions]) -> None:
 
 
 async def _trim(row: Row, log: Columns[int, Any], positions: Sequence[int]) -> None:
-    latest = await row.page(log, KEPT_RECORDS, reverse=True)
+    latest = await row.page(log, KEPT_RECORDS, reverse=True, max_value=0)
     if latest.more and (oldest := min([latest[-1].key, *positions])):
         await row.delete_all(log.before(oldest))

@@ -43,6 +43,7 @@ from penncloud.services.files.tree.following import (
     Positions,
     changed_files,
     continue_scan,
+    has_records_after,
     last_positions,
 )
 from penncloud.services.files.tree.lookups import Locator, read_entries
@@ -181,7 +182,7 @@ class WordIndex:
         progress = _decode(state)
         ids, advanced = await self._next_ids(progress)
         if advanced == progress:
-            return await self._plan_pruning(state, progress)
+            return await self._plan_pruning()
         files, stamps = await self._read_files(ids), await self._read_stamps(ids)
         new = [file for file in files.values() if stamps.get(file.id) != _stamp(file)]
         gone = [each for each in stamps if each not in files]
@@ -201,7 +202,10 @@ class WordIndex:
         ]
         encoded = msgspec.json.encode(advanced).decode()
         await self.index.add(state, documents, encoded, removed=removed, operations=operations)
-        return self._environment.now()
+        is_scanning = advanced.tree_scan is not None or advanced.index_scan is not None
+        if is_scanning or await has_records_after(self._tree, advanced.positions):
+            return self._environment.now()
+        return await self._plan_pruning()
 
     async def _next_ids(self, progress: _Progress) -> tuple[list[str], _Progress]:
         """Return the ids to look at, and the progress afterwards. Changes come first."""
@@ -233,11 +237,15 @@ class WordIndex:
         stamps = await self._read_stamps([each.partition("/")[0] for each in document_ids])
         return {f"{file_id}/{stamp}" for file_id, stamp in stamps.items()}
 
-    async def _plan_pruning(self, state: State, progress: _Progress) -> float | None:
+    async def _plan_pruning(self) -> float | None:
         """Begin to remove the words of deleted contents if that is due. Return the time of the next work."""
         deleted, now = await self._row.get(_DELETED, 0), self._environment.now()
         if not deleted:
             return None
+        state = await self.index.read_state()
+        if not state.version:
+            return now  # `rebuild` has just deleted it.
+        progress = _decode(state)
         prune_at = progress.prune_at or now + PRUNE_S
         if prune_at <= now or deleted > _PRUNED_SHARE * _size(state):
             begun = replace(progress, index_scan="", prune_at=None)

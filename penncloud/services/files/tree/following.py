@@ -46,6 +46,12 @@ async def last_positions(tree: Tree[Read]) -> Positions:
     return Positions(await UPLOAD_LOG.position(tree.row), await CHANGE_LOG.position(tree.row))
 
 
+async def has_records_after(tree: Tree[Read], positions: Positions) -> bool:
+    spans = RECENT.after(positions.uploads), CHANGES.after(positions.changes)
+    loaded = await tree.row.load((), [each.first(1) for each in spans], max_value=0)
+    return bool(loaded.page(spans[0]) or loaded.page(spans[1]))
+
+
 async def changed_files(
     tree: Tree[Read], since: Positions, limit: int
 ) -> tuple[list[str], Positions]:

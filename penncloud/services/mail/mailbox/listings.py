@@ -39,6 +39,8 @@ MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
 _ARRAY_BYTES: Final = 400
 # If the log has more cells since a kept listing, the stored one is probably newer.
 _MAX_LOG_CELLS: Final = 1000
+# Encoding a smaller listing takes less time than the way to a thread.
+_THREAD_BYTES: Final = 8 * 1024
 
 
 @define
@@ -173,11 +175,14 @@ async def read_listings(
     return found
 
 
-async def store_listings(mailbox: Mailbox[Read]) -> None:
-    """Store the listings of the folders that have changed. Servers can do this at the same time."""
+async def store_listings(mailbox: Mailbox[Read], known: Sequence[FolderStatus] = ()) -> None:
+    """Store the listings of the folders that have changed. Servers can do this at the same time.
+
+    `known`: the folders, if the caller has just read them.
+    """
     row = mailbox.row.index
     # Before the folders, which can take several reads.
-    version = (await mailbox.folders())[0].mailbox_version
+    version = (known or await mailbox.folders())[0].mailbox_version
     statuses = [each for each in await mailbox.folders() if each.last_uid]
     new = {each.folder.id: (each.folder.created, each.modseq) for each in statuses}
     old = (await row.get(_CHECKED, _Checked())).folders
@@ -190,7 +195,10 @@ async def store_listings(mailbox: Mailbox[Read]) -> None:
         if new[status.folder.id] == old.get(status.folder.id):
             continue
         listing = await _from_stored(mailbox, status, await _modseq(mailbox, status))
-        put = await mailbox.environment.run_in_thread(_put, listing, status)
+        if listing.memory_bytes < _THREAD_BYTES:
+            put = _put(listing, status)
+        else:
+            put = await mailbox.environment.run_in_thread(_put, listing, status)
         if len(put.value) <= MAX_VALUE_BYTES:
             if held:
                 await row.mutate(held)

@@ -42,6 +42,7 @@ INDEXING: Final = JobKind(
     "Adds messages to the search index of a mailbox when many have arrived.",
     delay_s=1.0,
     is_per_owner=True,
+    paces_itself=True,
 )
 # Each time a folder has got so many messages, `INDEXING` is requested. Fewer wait for `UPKEEP`, because a
 # search reads them in less time than a further job takes.

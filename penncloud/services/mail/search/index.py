@@ -220,13 +220,15 @@ class MailIndex:
         groups = [[*each] for _, each in groupby(sorted(id_terms), lambda term: term[:_DAYS_CHARS])]
         if len(groups) > _MAX_ID_RANGES:
             groups = [[groups[0][0], groups[-1][-1]]]
-        ranges = [TermRange(each[0].split()[0], each[-1].split()[0] + "!") for each in groups]
-        found = await gather(self.segments.read_ranges(each, ranges) for each in state.segments)
+        ends = [(each[0].split()[0], each[-1].split()[0]) for each in groups]
+        prefixes = {TermRange(a, b + "!"): [_common_prefix(a, b)] for a, b in ends}
+        found = await gather(self.segments.read_with_words(x, prefixes) for x in state.segments)
+        if not any(found):
+            return set()
         ids = {each.split()[0] for each in id_terms}
 
         def find() -> set[str]:
-            blocks = {block for each in found for block in chain(*each.values())}
-            terms = chain.from_iterable(map(decode_block, blocks))
+            terms = chain.from_iterable(map(decode_block, chain(*found)))
             return {each for each in terms if each.partition(" ")[0] in ids}
 
         return await self._environment.run_in_thread(find)
@@ -272,14 +274,20 @@ class MailIndex:
 
         Return whether more messages are to add.
         """
-        await store_listings(self._mailbox)
-        for _ in range(_SEGMENTS_PER_UPDATE):
-            has_more = await self.add_new(_NEW_PER_SEGMENT)
-            await self._merge_small()
+        known = await self.snapshot()
+        await store_listings(self._mailbox, known.folders)
+        for step in range(_SEGMENTS_PER_UPDATE):
+            has_more = await self.add_new(_NEW_PER_SEGMENT, None if step else known)
+            version, state = await self._merge_small()
             if not has_more:
                 break
-        await self._remove_deleted_messages()
-        version, state = await self.read_state()
+        # The folders are read again, because messages may have arrived meanwhile.
+        if _has_garbage(state, known.folders) and _has_garbage(
+            state, await self._mailbox.folders()
+        ):
+            for each in state.segments:
+                await self._merge([each])
+            version, state = await self.read_state()
         await self._merger.delete_abandoned(_STATE.if_version(version), state.segments)
         return has_more
 
@@ -295,20 +303,13 @@ class MailIndex:
         _, state = await self.read_state()
         return sum(each.documents for each in state.segments)
 
-    async def _merge_small(self) -> None:
-        """Merge segments of similar size until there are few."""
+    async def _merge_small(self) -> tuple[int, IndexState]:
+        """Merge segments of similar size until there are few. Return the last result of `read_state`."""
         while True:
-            _, state = await self.read_state()
+            version, state = await self.read_state()
             chosen = segments_to_merge(state.segments, _MAX_SEGMENTS)
             if not chosen or not await self._merge(chosen):
-                return
-
-    async def _remove_deleted_messages(self) -> None:
-        _, state = await self.read_state()
-        messages = sum(each.messages for each in await self._mailbox.folders())
-        if sum(each.documents for each in state.segments) > messages * _MAX_GARBAGE + 100:
-            for each in state.segments:
-                await self._merge([each])
+                return version, state
 
     async def _merge(self, sources: Sequence[Segment]) -> bool:
         """Replace segments by one without deleted messages. Return false if another server did this."""
@@ -355,6 +356,17 @@ def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator
 
 def document_of(entry: Entry) -> Document:
     return int(entry.date), entry.id
+
+
+def _has_garbage(state: IndexState, folders: Sequence[FolderStatus]) -> bool:
+    messages = sum(each.messages for each in folders)
+    return sum(each.documents for each in state.segments) > messages * _MAX_GARBAGE + 100
+
+
+def _common_prefix(one: str, other: str) -> str:
+    while not other.startswith(one):
+        one = one[:-1]
+    return one
 
 
 def _new_documents(entries: Iterable[Entry], known: Set[str]) -> dict[Document, list[Entry]]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from penncloud.services.base.records import Span
@@ -22,6 +23,8 @@ from penncloud.services.mail.storage.tombstones import TOMBSTONES, delete_old_to
 # Programs that were offline for longer have to compare all messages.
 _KEEP_CHANGES_S: Final = 30 * 86400.0
 _CHANGES_PER_MUTATION: Final = 200
+# Mostly nothing has expired, which the oldest few cells tell.
+_FIRST_PAGE: Final = 8
 # Messages are deleted this time after they were added to Junk or Trash.
 EXPIRE_DAYS: Final = 30
 _EXPIRING: Final[Sequence[Span[Any, Any]]] = (
@@ -38,20 +41,31 @@ _EXPIRING: Final[Sequence[Span[Any, Any]]] = (
 async def clean_up(mailbox: Mailbox[Edit]) -> bool:
     """Clean up a mailbox that exists. Return whether something in it will expire later."""
     row = mailbox.row
-    await mailbox.additions.delivered.delete_expired()
-    await SendingLimits(mailbox).answered.delete_expired()
-    await TrainingRequests(mailbox).delete_expired()
-    await delete_old_tombstones(row.even_if_closed, row.now())
-    await _delete_old_changes(row)
-    for folder_id in (JUNK, TRASH):
-        await _delete_expired(mailbox, folder_id)
-    async for removed in row.scan(DELETED_FOLDERS):
-        await mailbox.editor.empty_removed_folder(removed.key)
+    steps: list[tuple[Span[Any, Any], Callable[[], Awaitable[None]]]] = [
+        (DELIVERED, mailbox.additions.delivered.delete_expired),
+        (AUTO_REPLIED, SendingLimits(mailbox).answered.delete_expired),
+        (TRAINING, TrainingRequests(mailbox).delete_expired),
+        (TOMBSTONES, partial(delete_old_tombstones, row.even_if_closed, row.now())),
+        (CHANGES.entries, partial(_delete_old_changes, row)),
+        (MESSAGES.under(JUNK), partial(_delete_expired, mailbox, JUNK)),
+        (MESSAGES.under(TRASH), partial(_delete_expired, mailbox, TRASH)),
+        (DELETED_FOLDERS, partial(_empty_removed_folders, mailbox)),
+    ]
+    # This follows each delivery, and most of the spans are empty.
+    loaded = await row.load((), [span.first(1) for span, _ in steps], max_value=0)
+    for span, step in steps:
+        if loaded.page(span):
+            await step()
     await mailbox.references.release_marked()
     for span in _EXPIRING:
         if await row.has_any(span):
             return True
     return False
+
+
+async def _empty_removed_folders(mailbox: Mailbox[Edit]) -> None:
+    async for removed in mailbox.row.scan(DELETED_FOLDERS):
+        await mailbox.editor.empty_removed_folder(removed.key)
 
 
 async def _delete_expired(mailbox: Mailbox[Edit], folder_id: str) -> None:
@@ -60,13 +74,14 @@ async def _delete_expired(mailbox: Mailbox[Edit], folder_id: str) -> None:
     cutoff = mailbox.row.now() - EXPIRE_DAYS * 86400
     while True:
         expired: list[int] = []
-        for each in await mailbox.row.page(messages.after(last), ENTRIES_PER_MUTATION):
+        limit = ENTRIES_PER_MUTATION if last else _FIRST_PAGE
+        for each in await mailbox.row.page(messages.after(last), limit):
             _, entry = each.value
             if (entry.date if entry.added is None else entry.added) >= cutoff:
                 break  # The others have been added later.
             expired.append(each.key)
         await mailbox.editor.delete(folder_id, expired)
-        if len(expired) < ENTRIES_PER_MUTATION:
+        if len(expired) < limit:
             return
         last = expired[-1]
 
@@ -74,7 +89,9 @@ async def _delete_expired(mailbox: Mailbox[Edit], folder_id: str) -> None:
 async def _delete_old_changes(row: MailboxRow[Edit]) -> None:
     cutoff, last = row.now() - _KEEP_CHANGES_S, None
     while True:
-        page = await row.page(CHANGES.entries.after(last), _CHANGES_PER_MUTATION)
+        page = await row.page(
+            CHANGES.entries.after(last), _CHANGES_PER_MUTATION if last else _FIRST_PAGE
+        )
         old = [each for each in page if each.value.time < cutoff]
         if not old:
             return

@@ -26,6 +26,8 @@ _DAY_S: Final = 86_400.0
 QUIET_S: Final = 0.5
 # Messages wait at most so long for that.
 MAX_WAIT_S: Final = 10.0
+# During a burst, the job runs about once for so many messages. A search adds as many in one step.
+_MESSAGES_PER_PAUSE: Final = 250
 
 
 @frozen
@@ -73,8 +75,8 @@ class MailboxJobs:
         if not await mailbox.row.is_in_use():
             return None
         index = MailIndex(mailbox, mailbox.bodies)
-        if await _is_in_burst(index, mailbox):
-            return mailbox.row.now() + QUIET_S
+        if pause_s := await _pause_for_burst_s(index, mailbox):
+            return mailbox.row.now() + pause_s
         return mailbox.row.now() if await index.update() else None
 
     async def group(self, owner: str) -> float | None:
@@ -86,8 +88,8 @@ class MailboxJobs:
         return mailbox.row.now() if has_more else None
 
 
-async def _is_in_burst(index: MailIndex, mailbox: Mailbox[Read]) -> bool:
-    """Return whether the folder that was changed last is still getting messages that can wait.
+async def _pause_for_burst_s(index: MailIndex, mailbox: Mailbox[Read]) -> float:
+    """Return how long to wait because the folder that was changed last is still getting messages, or 0.
 
     Senders and imports wait for their messages to be stored, but nobody waits for the index. And one large
     segment takes less time than many small ones.
@@ -101,4 +103,7 @@ async def _is_in_burst(index: MailIndex, mailbox: Mailbox[Read]) -> bool:
         abs(now - (entry.date if entry.added is None else entry.added))  # Clocks differ.
         async for _, entry in mailbox.messages(status.folder.id, (oldest_uid, status.last_uid))
     ]
-    return len(ages_s) == 2 and ages_s[0] < MAX_WAIT_S and ages_s[1] < QUIET_S
+    if len(ages_s) < 2 or ages_s[0] >= MAX_WAIT_S or ages_s[1] >= QUIET_S:
+        return 0.0
+    interval_s = ages_s[0] / max(1, status.last_uid - oldest_uid)
+    return max(QUIET_S, min(_MESSAGES_PER_PAUSE * interval_s, MAX_WAIT_S - ages_s[0]))
