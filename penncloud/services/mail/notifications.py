@@ -72,7 +72,7 @@ class MailNotifications(Source):
 
     async def _mailboxes(self, user: str) -> list[ListedMailbox]:
         with suppress(MailboxClosed):
-            return await self._shared.all(user)
+            return await self._shared.all(user, only_inbox=True)
         return []
 
     async def _new(self, listed: ListedMailbox) -> list[Notification]:

@@ -164,6 +164,7 @@ class ListTests(ConversationsCase):
         for column in self.world.table.columns(b"mail-index/bob"):
             if b"/order/" in column:
                 await self.world.table.delete(b"mail-index/bob", column)
+        self.use(self.world.server("http-2").mail)  # The first server has kept the right rows.
         self.assertEqual(await self.rows(), [])
         await self.conversations.discard()
         await self.check_all()

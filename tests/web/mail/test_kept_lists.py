@@ -79,11 +79,12 @@ class KeptListTests(MailCase):
         await self.bob.get("/mail")
         self.assertEqual(reads["cells"], 0)
 
-    async def test_count_of_one_new_message_does_not_read_older_ones(self):
+    async def test_count_of_one_new_message_does_not_read_older_ones_or_other_folders(self):
         reads, cells = count_reads(self.frontend.table, b"mail/"), []
         for older in (2, 20):
             for number in range(older):
                 await self.add(f"topic{number}", flags=frozenset({SEEN}), date=1)
+                await self.add("filed", (await self.box.folder_list.create(f"f{self.count}")).id)
             reads.clear()
             self.assertEqual((await self.cloud.notifications.news("bob")).counts["mail"], 1)
             cells.append(reads["cells"])

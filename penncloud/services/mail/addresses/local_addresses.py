@@ -48,7 +48,7 @@ class LocalAddresses:
 
     def is_local(self, address: Address) -> bool:
         """Return whether the address belongs to one of our domains. It may not exist."""
-        if address.domain == "":
+        if address.domain in ("", self.domain):
             return True
         try:
             # A non-ASCII domain can be written in several ways.

@@ -198,8 +198,15 @@ class ConversationIndex:
     async def exists(self) -> bool:
         return bool(await self._row.read(_STATE))
 
-    async def page(self, folder_id: str, before: str, limit: int) -> OrderPage:
-        """Return the threads that follow a position, and the progress at that moment."""
+    async def page(
+        self, folder_id: str, before: str, limit: int, known: OrderPage | None = None
+    ) -> OrderPage:
+        """Return the threads that follow a position, and the progress at that moment.
+
+        `known` is an earlier result for these arguments.
+        """
+        if known is not None and (await self._row.read(_STATE)).version == known.version:
+            return known
         span = _ORDER.under(folder_id).after(before or None)
         loaded = await self._row.load([_STATE], [span.first(limit)])
         page = loaded.page(span)

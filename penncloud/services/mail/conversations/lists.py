@@ -44,6 +44,8 @@ GROUPING: Final = JobKind(
 MAX_GROUPED_AT_ONCE: Final = 1000
 MAX_PARTICIPANTS: Final = 3
 MAX_KEPT_BYTES: Final = 8 * 1024 * 1024
+# Memory for a folder, or for a thread in the order.
+_ITEM_BYTES: Final = 300
 _STEPS_PER_RUN: Final = 200
 # Their messages count only in their own list, and there no others do.
 _APART: Final = frozenset({DRAFTS, JUNK, TRASH})
@@ -77,14 +79,14 @@ class Conversation:
 
 
 class _KeptPage(NamedTuple):
-    """Rows by their threads, which were read after this version of the index."""
+    """Rows by their threads, which were read after the order."""
 
-    version: int
+    order: OrderPage
     rows: Mapping[str, Conversation]
 
 
-# By owner, folder and the position before the page.
-KeptPages = Cache[tuple[str, str, str], _KeptPage]
+# By owner, folder, the position before the page, and its limit.
+KeptPages = Cache[tuple[str, str, str, int], _KeptPage]
 
 
 class Conversations:
@@ -104,26 +106,33 @@ class Conversations:
         `folders` are all of `shown_overview`. Raises NoSuchFolder, NotGroupedYet.
         """
         find_folder([each.folder for each in folders], folder_id)
-        order = await self._current_order(folders, folder_id, before, limit + 1)
-        listed = [thread for thread, _ in order.threads[:limit]]
         deleted = next(each.unseen_deleted for each in folders if each.folder.id == folder_id)
         counted = {each.folder.id for each in folders} - _APART
         if folder_id in _APART:
             counted = {folder_id}
-        key, basis = (self._mailbox.name, folder_id, before), (order.progress.created, counted)
+        key = self._mailbox.name, folder_id, before, limit
+        basis = [each.folder for each in folders]  # A restore changes them, too.
+        kept = self._kept.get(key, basis)
+        order = await self._current_order(
+            folders, folder_id, before, limit + 1, kept.order if kept else None
+        )
+        listed = [thread for thread, _ in order.threads[:limit]]
         # The index knows no marks as deleted, so rows with their effect are not kept.
-        known = {} if deleted else self._unchanged(self._kept.get(key, basis), order)
+        known = {} if deleted else self._unchanged(kept, order)
         known |= await self._read(
             [x for x in listed if x not in known], folder_id, counted, deleted
         )
         rows = {thread: known[thread] for thread in listed if thread in known}
         if not deleted:
-            size_bytes = len(before) + sum([each.memory_bytes for each in rows.values()])
-            self._kept.put(key, _KeptPage(order.version, rows), basis, size_bytes=size_bytes)
+            size_bytes = len(before) + _ITEM_BYTES * (len(folders) + len(listed))
+            size_bytes += sum([each.memory_bytes for each in rows.values()])
+            self._kept.put(key, _KeptPage(order, rows), basis, size_bytes=size_bytes)
         return list(rows.values()), order.threads[limit - 1][1] if order.threads[limit:] else ""
 
     def _unchanged(self, kept: _KeptPage | None, order: OrderPage) -> dict[str, Conversation]:
-        changed = None if kept is None else self._index.changed_threads(kept.version, order.version)
+        changed = (
+            None if kept is None else self._index.changed_threads(kept.order.version, order.version)
+        )
         if kept is None or changed is None:
             return {}
         return {thread: row for thread, row in kept.rows.items() if thread not in changed}
@@ -162,9 +171,14 @@ class Conversations:
         return sum(each <= uids[-1] and uids[bisect_left(uids, each)] == each for each in members)
 
     async def _current_order(
-        self, folders: Sequence[FolderStatus], folder_id: str, before: str, limit: int
+        self,
+        folders: Sequence[FolderStatus],
+        folder_id: str,
+        before: str,
+        limit: int,
+        known: OrderPage | None,
     ) -> OrderPage:
-        order = await self._index.page(folder_id, before, limit)
+        order = await self._index.page(folder_id, before, limit, known)
         if order.progress.has_log(folders) and not any(map(order.progress.missing, folders)):
             return order
         wanted, leaves_work = _affordable(order.progress, folders, folder_id)

@@ -162,7 +162,8 @@ async def read_listings(
     mailbox: Mailbox[Read], statuses: Sequence[FolderStatus]
 ) -> Mapping[str, Listing]:
     """Return the listings of these folders by id. Those that have not changed take one read together."""
-    loaded = await mailbox.row.index.load_all(_BOTH)
+    columns = [_LISTINGS[each.folder.id] for each in statuses if each.messages]
+    loaded = await mailbox.row.index.load([_CHECKED, *columns])
     checked = loaded[_CHECKED].value_or(_Checked())
     found = {}
     async for status in paced(mailbox.environment, statuses):

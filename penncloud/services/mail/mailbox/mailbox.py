@@ -54,7 +54,7 @@ from penncloud.services.mail.mailbox.threads import uids_of
 from penncloud.services.mail.message.headers import decode_text
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.storage.bodies import Bodies
-from penncloud.store.table import Subscription
+from penncloud.store.table import PAGE_CELLS, Subscription
 
 _MESSAGES_PER_PAGE: Final = 50
 _MESSAGES_PER_READ: Final = 200
@@ -241,6 +241,23 @@ class Mailbox(Generic[Checked]):
             has_reading_pane=not loaded[READING_PANE],
             shows_conversations=not loaded[CONVERSATIONS],
             groups=loaded.within(SHARED).keys(),
+        )
+
+    async def inbox_overview(self) -> Overview:
+        """Like `overview`, but the other folders may be left out, so that their number costs little."""
+        counters = counters_of(INBOX)
+        loaded = await self.row.load(
+            [FOLDERS, READING_PANE, CONVERSATIONS, *counters], [SHARED.first(PAGE_CELLS)]
+        )
+        folders, groups = loaded[FOLDERS].value, loaded.page(SHARED)
+        if folders is None or groups.more:
+            return await self.overview()
+        version = max(loaded[each].version for each in counters)
+        return Overview(
+            [_status(find_folder(folders, INBOX), loaded, version)],
+            has_reading_pane=not loaded[READING_PANE],
+            shows_conversations=not loaded[CONVERSATIONS],
+            groups=groups.keys(),
         )
 
     async def folder(self, folder_id: str) -> FolderStatus:

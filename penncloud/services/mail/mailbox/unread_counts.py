@@ -21,9 +21,9 @@ from penncloud.services.mail.mailbox.uid_arrays import intersection
 from penncloud.store.table import Conflict
 
 
-async def shown_overview(mailbox: Mailbox[Read]) -> Overview:
+async def shown_overview(mailbox: Mailbox[Read], *, only_inbox: bool = False) -> Overview:
     """Return the overview with `FolderStatus.unseen_deleted`. Mostly that takes no further read."""
-    overview = await mailbox.overview()
+    overview = await (mailbox.inbox_overview() if only_inbox else mailbox.overview())
     found = await _unseen_deleted(mailbox, [x for x in overview.folders if x.may_have_deleted])
     if not any(found.values()):
         return overview

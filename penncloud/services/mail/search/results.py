@@ -47,7 +47,9 @@ class MailResults:
         """Return the newest matching messages of all mailboxes. Raises BadQuery."""
         if any(each.startswith("#") for each in query.filters.get("in", ())):
             return Found()
-        listed, person = await both(self._shared.all(user), self._common.people.get(user))
+        listed, person = await both(
+            self._shared.all(user, only_inbox=True), self._common.people.get(user)
+        )
         before, zone = parse_position(after), str(person.zone)
         outcomes = await gather(
             self._search(each.access, query.text, zone, before, limit) for each in listed

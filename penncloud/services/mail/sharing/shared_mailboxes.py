@@ -127,16 +127,23 @@ class SharedMailboxes:
                 f"The group {name} has no mailbox. Switch it on with “penncloud group set {name} --mailbox”."
             )
 
-    async def all(self, user: str) -> list[ListedMailbox]:
-        """Return the user's own mailbox, and then those of groups in the order of their names."""
-        own = self.own(user)
-        overview = await shown_overview(own.mailbox)
-        return [ListedMailbox(own, overview), *await self.of(user, overview)]
+    async def all(self, user: str, *, only_inbox: bool = False) -> list[ListedMailbox]:
+        """Return the user's own mailbox, and then those of groups in the order of their names.
 
-    async def of(self, user: str, own: Overview) -> list[ListedMailbox]:
+        `only_inbox`: see `Mailbox.inbox_overview`.
+        """
+        own = self.own(user)
+        overview = await shown_overview(own.mailbox, only_inbox=only_inbox)
+        return [ListedMailbox(own, overview), *await self.of(user, overview, only_inbox=only_inbox)]
+
+    async def of(
+        self, user: str, own: Overview, *, only_inbox: bool = False
+    ) -> list[ListedMailbox]:
         """Return the mailboxes of a user's groups. `own` is the overview of the user's mailbox."""
         groups = await self._common.groups.find_all(own.groups) if own.groups else []
-        found = await gather(self._listed(each, user) for each in groups if user in each.members)
+        found = await gather(
+            self._listed(each, user, only_inbox) for each in groups if user in each.members
+        )
         return [each for each in found if each is not None]
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
@@ -146,10 +153,10 @@ class SharedMailboxes:
             if has_push or not each.access.is_shared:
                 await _set_has_push(self._mailbox(each.access.owner), has_push)
 
-    async def _listed(self, group: Group, user: str) -> ListedMailbox | None:
+    async def _listed(self, group: Group, user: str, only_inbox: bool) -> ListedMailbox | None:
         mailbox = self._mailbox(group.name)
         try:
-            overview = await shown_overview(mailbox)
+            overview = await shown_overview(mailbox, only_inbox=only_inbox and group.has_mailbox)
         except MailboxClosed:
             return None
         if not group.has_mailbox and not any(each.messages for each in overview.folders):
