@@ -341,7 +341,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
 
     def _update_silence(self) -> None:
         is_sending = self._waitingForTransport or self._is_closing
-        is_working = self._handlingRequest or self._is_client_paused
+        is_working = self._successor is None and (self._handlingRequest or self._is_client_paused)
         self.site.connections.set_silent(self, is_sending or not is_working)
 
     def _start_headers_timeout(self) -> None:
