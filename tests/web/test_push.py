@@ -20,6 +20,7 @@ from penncloud.platform.dns import DnsClient
 from penncloud.platform.outside_http import Outside
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import Current, Kind, Notification, Source
+from penncloud.services.base.records import valid_until
 from penncloud.services.formats import base64url
 from penncloud.services.formats.http_dates import http_date
 from penncloud.services.notifications.choices import SettingsChange
@@ -40,6 +41,7 @@ class Memos(Source):
     is_allowed = True
 
     async def current(self, user, stored, settings):
+        valid_until(0)  # `is_allowed` is in no row.
         return Current(stored, len(stored)) if self.is_allowed else Current([], 0)
 
 

@@ -185,8 +185,9 @@ class TimeTests(ReminderCase):
             for number in range(first, last):
                 self.put(self.event((number * 2 + 1) * DAY, *alarm(), uid=number))
                 self.put(self.event(-(number + 3) * DAY, *alarm(), uid=f"past{number}"))
-            before = self.table.cost["requests"]
-            self.do(self.cloud.feature(CalendarsFeature).reminders.run("berta"))
+            for _ in range(3):  # The list of calendars is kept after the second run.
+                before = self.table.cost["requests"]
+                self.do(self.cloud.feature(CalendarsFeature).reminders.run("berta"))
             costs.append(self.table.cost["requests"] - before)
         self.assertEqual(costs[0], costs[1])
 
