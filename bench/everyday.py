@@ -1,12 +1,13 @@
 """Measures the processor time of seven everyday requests, beside that of an earlier commit.
 
-    python -m bench.everyday                               # beside 0.4.0, about two minutes
+    python -m bench.everyday                               # beside 0.4.0, about three minutes
     python -m bench.everyday --against HEAD --only poll,inbox
     python -m bench.everyday --against none --only folder --requests 2000 --rounds 1
 
 One client uses `penncloud up --single` with its default settings. The user has at least 60 mails, 60 chat
 messages and a folder with 160 files. The time is that of the server and all its child processes, until three
 seconds after the last request. With changing data, it includes a change before every fifth page or poll.
+The words of new files are indexed later than that, so these requests are also shown after twelve seconds.
 The two servers take turns. Every answer is checked; the exit code is 1 if one is wrong.
 """
 
@@ -19,12 +20,11 @@ import signal
 import sys
 import tempfile
 import time
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from itertools import count
 from pathlib import Path
-from statistics import fmean, geometric_mean
+from statistics import geometric_mean
 from typing import Final
 
 from attrs import evolve, frozen
@@ -42,6 +42,8 @@ _MESSAGES: Final = 60
 _FILES: Final = 160
 _CHANGE_EVERY: Final = 5
 _WARM_UP_REQUESTS: Final = 5
+# New files are indexed within so many times `--settle`. That must not count for the next requests.
+_INDEXING_FACTOR: Final = 4
 
 
 class _Client:
@@ -130,6 +132,10 @@ class _Load:
     request: _Action
     change: _Action | None = None
 
+    @property
+    def adds_files(self) -> bool:
+        return (self.change or self.request) in (_Client.upload, _Client.add_note)
+
     async def send(self, client: _Client, requests: int) -> None:
         for number in range(requests):
             if self.change and number % _CHANGE_EVERY == 0:
@@ -197,39 +203,48 @@ async def _compare(clients: Sequence[_Client], arguments: argparse.Namespace) ->
             await stack.enter_context(closing(client)).fill()
             for load in changing:
                 await load.send(client, _WARM_UP_REQUESTS)
-        await asyncio.sleep(arguments.settle)
+        await asyncio.sleep(_INDEXING_FACTOR * arguments.settle)
         for title, loads in (("without changes", unchanged), ("with changing data", changing)):
             if not loads:
                 continue
             heads = [title, *(f"{client.name}, ms" for client in clients)]
             heads += ["ratio"] * (len(clients) - 1)
             print(f"\n| {' | '.join(heads)} |\n|{'---|' * len(heads)}", flush=True)
-            rows = []
+            rows, with_indexing = [], {}
             for load in loads:
-                rows.append(await _measure_ms(load, clients, arguments))
-                _print_row(load.title, rows[-1])
+                times_ms, later_ms = await _measure_ms(load, clients, arguments)
+                _print_row(load.title, times_ms)
+                rows.append(times_ms)
+                if load.adds_files:
+                    with_indexing[f"{load.title}, until the words are indexed"] = later_ms
             columns = zip(*rows, strict=True)
             _print_row("geometric mean", [geometric_mean(ms) if all(ms) else 0 for ms in columns])
+            for row in with_indexing.items():
+                _print_row(*row)
         for client in clients:
             await client.check_stored()
 
 
 async def _measure_ms(
     load: _Load, clients: Sequence[_Client], arguments: argparse.Namespace
-) -> list[float]:
-    """Return the processor time of one request on each server."""
-    times_s, turn = defaultdict(list), asyncio.Lock()
+) -> tuple[list[float], list[float]]:
+    """Return the processor time of one request on each server: after `--settle`, and after any indexing."""
+    times_ms, later_ms = dict.fromkeys(clients, 0.0), dict.fromkeys(clients, 0.0)
+    turn, requests = asyncio.Lock(), arguments.rounds * arguments.requests
 
     async def measure(client: _Client) -> None:
         async with turn:
             before_s = client.server_cpu_s()
             await load.send(client, arguments.requests)
         await asyncio.sleep(arguments.settle)
-        times_s[client].append(client.server_cpu_s() - before_s)
+        times_ms[client] += 1000 * (client.server_cpu_s() - before_s) / requests
+        if load.adds_files:
+            await asyncio.sleep((_INDEXING_FACTOR - 1) * arguments.settle)
+        later_ms[client] += 1000 * (client.server_cpu_s() - before_s) / requests
 
     for number in range(arguments.rounds):
         await asyncio.gather(*map(measure, reversed(clients) if number % 2 else clients))
-    return [1000 * fmean(times_s[client]) / arguments.requests for client in clients]
+    return list(times_ms.values()), list(later_ms.values())
 
 
 def _print_row(title: str, times_ms: Sequence[float]) -> None:
