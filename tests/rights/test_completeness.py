@@ -58,7 +58,7 @@ class CompletenessTests(SynchronousTestCase):
         offered = {operation(x, rule) for rule in routes.iter_rules() for x in rule.methods}
         tried = {match(*each) for each in _in_rows(r"^([A-Z]+) (/[^ ?]*)")}
         example = 'changes("POST /memos/$memo/delete", EDIT)'
-        self.compare(offered - {"GET /events"}, tried, example)
+        self.compare(offered - {"GET /events", "GET /push/ws"}, tried, example)
 
     def test_each_dav_report_has_a_row(self):
         offered, trees = set(), ("calendars/owner", "addressbooks/owner", "principals")

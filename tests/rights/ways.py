@@ -15,6 +15,7 @@ from zipfile import ZipFile
 from attrs import define, field, frozen
 
 from tests.rights.servers import Connection, Servers
+from tests.rights.sockets import PushClient
 
 _FOR_PASSWORDS = re.compile(
     r"/(dav|calendars|addressbooks|principals|remote\.php|ocs|index\.php/(core|apps|avatar))\b"
@@ -154,6 +155,25 @@ class Live(Http):
         return Answer(status == 200 and not is_ended, status, body, self._head)
 
 
+class Push(Way):
+    """`PUSH password` or `PUSH token`: the WebSocket of sync clients. The body has its messages."""
+
+    def __init__(self, servers, login, request, headers):
+        credentials = login.user, login.password
+        if request == "PUSH token":
+            pre_auth = Http(servers, login, "POST /index.php/apps/notify_push/pre_auth", headers)
+            credentials = "", pre_auth.finish().body
+        self._client = PushClient(servers, *credentials)
+
+    def skip_received(self):
+        self._client.texts()
+
+    def finish(self):
+        body, is_ok = " ".join(self._client.texts()), not self._client.is_closed
+        self._client.close()
+        return Answer(is_ok or "notify_file" in body, 0, body)
+
+
 class Notifications(Http):
     """`NOTIFICATION KIND`. The body of the answer has those of this kind, or of this source."""
 
@@ -227,5 +247,11 @@ def _plain(login: Login) -> str:
 
 def begin(servers: Servers, login: Login, request: str, headers=None):
     servers.reseed(" ".join([login.user, *request.split(" ", 2)[:2]]))
-    ways = {"LIVE": Live, "NOTIFICATION": Notifications, "IMAP": Imap, "SMTP": Submission}
+    ways = {
+        "LIVE": Live,
+        "NOTIFICATION": Notifications,
+        "IMAP": Imap,
+        "SMTP": Submission,
+        "PUSH": Push,
+    }
     return ways.get(request.partition(" ")[0], Http)(servers, login, request, headers or {})

@@ -10,6 +10,7 @@
 - `_paging.py`, `_folder_pages.py`: listings in pages
 - `_checksums.py`: checksums on request
 - `_direct.py`: addresses of files for video players
+- `_push.py`: a WebSocket that tells clients of changes
 - `_bulk.py`, `_parts.py`: many files in one request
 - `_ocs.py`, `_listing.py`, `_ids.py`, `_addresses.py`: formats of responses, ids and addresses
 """
@@ -27,6 +28,7 @@ from penncloud.web.nextcloud._folder_pages import propfind_in_pages
 from penncloud.web.nextcloud._login import LoginPages
 from penncloud.web.nextcloud._previews import PreviewRoutes
 from penncloud.web.nextcloud._public import mount_public
+from penncloud.web.nextcloud._push import PushServer
 from penncloud.web.nextcloud._search import list_favourites, mount_search
 from penncloud.web.nextcloud._server_info import ServerInfo
 from penncloud.web.nextcloud._shares import ShareRoutes
@@ -53,4 +55,5 @@ def mount(app: Application, context: WebContext) -> None:
     ShareRoutes(context).mount(app)
     PreviewRoutes(context).mount(app)
     LoginPages(context).mount(app)
+    PushServer(context).mount(app)
     ServerInfo(context).mount(app)

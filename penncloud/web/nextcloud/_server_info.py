@@ -16,6 +16,7 @@ from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._bulk import can_upload_in_bulk
 from penncloud.web.nextcloud._ids import find_number
 from penncloud.web.nextcloud._ocs import error_body, json_error, ocs_route
+from penncloud.web.nextcloud._push import push_capability
 
 # Clients refuse to connect to versions that are too old for them, and expect the protocol of this one.
 _VERSION: Final = (33, 0, 0)
@@ -113,6 +114,7 @@ class ServerInfo(Pages):
                 # All devices get both versions of a file that was changed on two at the same time.
                 "uploadConflictFiles": True,
                 "files_sharing": self._sharing(),
+                "notify_push": push_capability(request, self._context.config.lb_url),
                 "theming": self._theming(request),
             },
         }

@@ -297,8 +297,11 @@ HOME = [
     does("POST /s/$link/unlock password=$password", VISITORS, status=303),
     does("POST /s/$link/unlock password=wrong", NOBODY, status=303),
     does("POST /file/endings folder=root&item=:mine.txt&target_path=/", USERS),
+    does("PUSH (password|token)", USERS),
+    does("POST /index.php/apps/notify_push/pre_auth", USERS),
     hears("files", HOLD, "PUT /dav/$path/$fresh x"),
 ]
+PUSH = [sees("PUSH (password|token)", READ, shows="notify_file", then="PUT /dav/$path/$fresh x")]
 COOPERATION = [
     hears("share:$root", MEMBERS, "PUT /dav/$path/$fresh x"),
     changes(
@@ -334,6 +337,7 @@ SECTIONS = [
     Section("webdav", _FOLDERS, "files", _webdav("/dav")),
     Section("old_webdav", [SHARED], "files", _webdav("/remote.php/webdav")),
     Section("nextcloud", _FOLDERS, "files", _webdav(f"{NC}/files/$me") + NEXTCLOUD),
+    Section("push", (OWN, SHARED, TEAM, LENT), "files", PUSH),
     Section("home", [OWN], "files", HOME),
     Section("cooperation", (SHARED, TEAM), "files", COOPERATION),
     Section("team_routes", [TEAM], "files", TEAM_ONLY),

@@ -1,0 +1,307 @@
+"""Tells listeners when the files that a user sees have changed. Without a change, nothing is read.
+
+A watch only says that a row was written. So the user's view is read again, and listeners are called if it
+differs: the ETag of the own files, and the ETag of each share with the right to it. Jobs, and changes in
+folders that are not shared with the user, leave it the same.
+
+An owner can have many recipients. The owner's shares are read once for all of them, and a recipient's
+rights are checked only if one of the recipient's shares has changed, or a group.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict, deque
+from collections.abc import Iterable, Mapping
+from typing import Final, Protocol
+
+from twisted.internet.defer import Deferred
+from twisted.internet.interfaces import IDelayedCall
+from twisted.internet.task import deferLater
+from twisted.logger import Logger
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.concurrency import TaskPool, both
+from penncloud.services.base.records import Row
+from penncloud.services.files.home.places import Places
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.rows import FILE_ROWS, FILES
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.groups import MEMBERSHIP_ROWS
+from penncloud.services.identity.rows import GROUP_ROW, USER_ROWS
+from penncloud.store.table import Subscription
+
+# The shortest times between two reads. A change in a share can wait for both.
+USER_INTERVAL_S: Final = 1.0
+_OWNER_INTERVAL_S: Final = 0.5
+# Each takes two of `MAX_WATCHES`.
+MAX_OWNERS: Final = 2000
+_READS_AT_ONCE: Final = 32
+
+_log = Logger()
+
+
+class Listener(Protocol):
+    def files_changed(self) -> None:
+        """Called once when the files are watched, and then after their changes."""
+
+    def watch_failed(self) -> None:
+        """Called if changes may go unnoticed from now on. The listener has to be removed."""
+
+
+class HomeWatches:
+    """The users who have listeners in this process."""
+
+    def __init__(self, trees: Trees, max_owners: int = MAX_OWNERS) -> None:
+        self._trees = trees
+        self._queue = _ReadQueue(trees.environment)
+        self._owners = _Owners(trees, self._queue, max_owners)
+        self._users: dict[str, _User] = {}
+
+    def count(self, user: str) -> int:
+        return len(self._users[user].listeners) if user in self._users else 0
+
+    def add(self, user: str, listener: Listener) -> None:
+        if user not in self._users:
+            self._users[user] = _User(self._trees, self._queue, self._owners, user)
+        self._users[user].listeners[listener] = None
+        if self._users[user].view is not None:
+            listener.files_changed()
+
+    def remove(self, user: str, listener: Listener) -> None:
+        watched = self._users.get(user)
+        if watched is not None:
+            watched.listeners.pop(listener, None)
+            if not watched.listeners:
+                self._users.pop(user).stop()
+
+
+class _ReadQueue:
+    """Runs a few reads at a time and gives way between them, since one change can concern all users."""
+
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+        self._pool = TaskPool(_READS_AT_ONCE)
+        self._waiting: deque[_Watcher] = deque()
+
+    def add(self, watcher: _Watcher) -> None:
+        self._waiting.append(watcher)
+        if len(self._waiting) == 1:
+            Deferred.fromCoroutine(self._run())
+
+    async def _run(self) -> None:
+        # Those that are due at the same time share a pace.
+        await deferLater(self._environment.reactor, 0)
+        pace = Pace(self._environment)
+        while self._waiting:
+            await pace.step()
+            await self._pool.start(self._waiting[0].refresh)
+            self._waiting.popleft()
+
+
+class _Watcher:
+    """Calls `read` after changes of some rows, with a pause between calls, and again during an outage."""
+
+    interval_s: float
+
+    def __init__(self, trees: Trees, queue: _ReadQueue, rows: Iterable[Row]) -> None:
+        self._trees = trees
+        self._queue = queue
+        self._clock = trees.environment.reactor
+        self._is_stopped = self._is_reading = False
+        self._earliest_s, self._due_s = 0.0, math.inf
+        self._timer: IDelayedCall | None = None
+        self._watches = [row.watch(lambda _: self.read_soon()) for row in rows]
+
+    async def read(self) -> None:
+        raise NotImplementedError
+
+    def fail(self) -> None:
+        raise NotImplementedError
+
+    def read_soon(self, delay_s: float = 0.0) -> None:
+        due_s = self._clock.seconds() + delay_s
+        if due_s < self._due_s:
+            self._due_s = due_s
+            self._schedule()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._schedule()
+        for watch in self._watches:
+            watch.stop()
+
+    async def refresh(self) -> None:
+        if self._is_stopped:
+            return
+        self._earliest_s, self._due_s = self._clock.seconds() + self.interval_s, math.inf
+        try:
+            await self.read()
+        except Exception as error:  # noqa: BLE001 - nobody waits for this read
+            if isinstance(error, PennCloudError) and error.retryable:
+                self.read_soon()
+            else:
+                _log.failure("cannot watch files")
+                self.fail()
+        self._is_reading = False
+        self._schedule()
+
+    def _schedule(self) -> None:
+        if self._timer is not None and self._timer.active():
+            self._timer.cancel()
+        if self._due_s < math.inf and not self._is_reading and not self._is_stopped:
+            wait_s = max(self._due_s, self._earliest_s) - self._clock.seconds()
+            self._timer = self._clock.callLater(max(0.0, wait_s), self._enqueue)
+
+    def _enqueue(self) -> None:
+        self._is_reading = True
+        self._queue.add(self)
+
+
+class _User(_Watcher):
+    interval_s = USER_INTERVAL_S
+
+    def __init__(self, trees: Trees, queue: _ReadQueue, owners: _Owners, name: str) -> None:
+        self.listeners: dict[Listener, None] = {}
+        self.view: object = None
+        self._owners = owners
+        self._places = Places(trees.as_owner(name), trees)
+        self._mounts: Mapping[str, str] = {}
+        # By the id of a mounted entry: what the user sees of it or None, and until which Unix time.
+        self._shares: dict[str, tuple[object, float]] = {}
+        self._outdated: set[str] = set()
+        super().__init__(trees, queue, [FILE_ROWS.open(trees.table, name)])
+
+    def share_changed(self, entry_id: str) -> None:
+        self._outdated.add(entry_id)
+        self.read_soon()
+
+    async def read(self) -> None:
+        own = self._places.own
+        root, mounts = await both(own.root(), own.mounts())
+        if self._is_stopped:
+            return
+        # Before the shares are read, so that no change falls in between.
+        self._follow(mounts)
+        if self._owners.are_too_many:
+            self._follow({})
+            self.fail()
+            return
+        await self._read_shares()
+        view = root.etag, {each: seen for each, (seen, _) in self._shares.items() if seen}
+        if view != self.view:
+            if self.view is not None:
+                # The change can be newer than the last poll, and so than the end of a listener's login.
+                await self._trees.table.poll_watches()
+            self.view = view
+            for listener in list(self.listeners):
+                listener.files_changed()
+
+    def fail(self) -> None:
+        for listener in list(self.listeners):
+            listener.watch_failed()
+
+    def stop(self) -> None:
+        super().stop()
+        self._follow({})
+
+    def _follow(self, mounts: Mapping[str, str]) -> None:
+        for entry_id, owner in sorted(mounts.items() - self._mounts.items()):
+            self._owners.add(owner, entry_id, self)
+        for entry_id, owner in sorted(self._mounts.items() - mounts.items()):
+            self._owners.remove(owner, entry_id, self)
+            self._outdated.add(entry_id)
+        self._mounts = mounts
+
+    async def _read_shares(self) -> None:
+        now = self._trees.environment.now
+        self._shares = {
+            each: (seen, until)
+            for each, (seen, until) in self._shares.items()
+            if each not in self._outdated and now() < until
+        }
+        self._outdated.clear()
+        if unknown := {x: owner for x, owner in self._mounts.items() if x not in self._shares}:
+            found = await self._places.read_shared(unknown)
+            self._shares |= dict.fromkeys(unknown, (None, math.inf))
+            for each, (place, entry) in found.items():
+                seen = place.seen(entry).etag, place.can_edit, place.denied
+                self._shares[each] = seen, place.access.next_expiry
+        # An expiry changes no row.
+        self.read_soon(min((until for _, until in self._shares.values()), default=math.inf) - now())
+
+
+class _Owner(_Watcher):
+    interval_s = _OWNER_INTERVAL_S
+
+    def __init__(self, trees: Trees, queue: _ReadQueue, name: str) -> None:
+        self.recipients: dict[str, dict[_User, None]] = {}  # by the id of an entry
+        self._name = name
+        self._states: dict[str, object] = {}
+        super().__init__(trees, queue, [x.open(trees.table, name) for x in (FILE_ROWS, USER_ROWS)])
+
+    async def read(self) -> None:
+        trees, name, entry_ids = self._trees, self._name, list(self.recipients)
+        entries, (given, account) = await both(
+            trees.memory.shared_entries.read(trees.tree(name), entry_ids),
+            both(trees.grants.given(FILES, name), find_account(trees.table, name)),
+        )
+        grants = defaultdict(list)
+        for grant in given:
+            grants[grant.item].append(grant)
+        version, before = account and account.version, self._states
+        self._states = {each: (entries.get(each), grants[each], version) for each in entry_ids}
+        self.tell(each for each in entry_ids if self._states[each] != before.get(each))
+
+    def tell(self, entry_ids: Iterable[str]) -> None:
+        for entry_id in entry_ids:
+            for user in self.recipients.get(entry_id, ()):
+                user.share_changed(entry_id)
+
+    def fail(self) -> None:
+        for user in [user for users in self.recipients.values() for user in users]:
+            user.fail()
+
+
+class _Owners:
+    """Those who share something with a watched user. While there are any, the groups are watched too."""
+
+    def __init__(self, trees: Trees, queue: _ReadQueue, limit: int) -> None:
+        self._trees = trees
+        self._queue = queue
+        self._limit = limit
+        self._owners: dict[str, _Owner] = {}
+        self._watches: list[Subscription] = []
+
+    @property
+    def are_too_many(self) -> bool:
+        return len(self._owners) > self._limit
+
+    def add(self, name: str, entry_id: str, user: _User) -> None:
+        if not self._owners:
+            rows = GROUP_ROW.open(self._trees.table), MEMBERSHIP_ROWS.open(self._trees.table)
+            self._watches = [row.watch(self._groups_changed) for row in rows]
+        if name not in self._owners:
+            self._owners[name] = _Owner(self._trees, self._queue, name)
+        owner = self._owners[name]
+        if entry_id not in owner.recipients:
+            owner.recipients[entry_id] = {}
+            owner.read_soon()
+        owner.recipients[entry_id][user] = None
+
+    def remove(self, name: str, entry_id: str, user: _User) -> None:
+        recipients = self._owners[name].recipients
+        del recipients[entry_id][user]
+        if not recipients[entry_id]:
+            del recipients[entry_id]
+        if not recipients:
+            self._owners.pop(name).stop()
+        if not self._owners:
+            for watch in self._watches:
+                watch.stop()
+
+    def _groups_changed(self, version: int) -> None:
+        for owner in self._owners.values():
+            owner.tell(owner.recipients)

@@ -1,0 +1,36 @@
+"""The client of `notify_push`, for servers without sockets."""
+
+from wsproto import ConnectionType, WSConnection
+from wsproto.events import Ping, Request, TextMessage
+
+from tests.rights.servers import Connection
+
+
+class PushClient(Connection):
+    def __init__(self, servers, *credentials):
+        super().__init__(servers, servers.web)
+        self._websocket, self._texts = WSConnection(ConnectionType.CLIENT), []
+        self.send(Request("localhost", "/push/ws"))
+        self.send(*map(TextMessage, credentials))
+
+    @property
+    def is_closed(self):
+        return self._transport.disconnecting
+
+    def send(self, *events):
+        data = b"".join(map(self._websocket.send, events))
+        if received := self.exchange(data, lambda _: True):
+            self._websocket.receive_data(received)
+        for event in list(self._websocket.events()):
+            if isinstance(event, TextMessage):
+                self._texts.append(event.data)
+            elif isinstance(event, Ping) and not self.is_closed:
+                self.send(event.response())
+
+    def texts(self, seconds=2, step_s=0.25):
+        """Let time pass and answer pings. Return the messages since the last call."""
+        for _ in range(round(seconds / step_s)):
+            self._servers.clock.advance(step_s)
+            self.send()
+        texts, self._texts = self._texts, []
+        return texts
