@@ -58,6 +58,7 @@ def main() -> int:
     add("--arrival", type=float, default=10.0, help="seconds in which all connect (default: 10)")
     add("--seconds", type=float, default=120.0, help="duration of the work (default: 120)")
     add("--speed", type=float, default=1.0, help="factor of all rates (default: 1)")
+    add("--push", action="store_true", help="sync clients use notify_push instead of polling")
     add("--keep", type=Path, metavar="DIR", help="keep the data here, and use it again")
     add("--prepare", action="store_true", help="only create the data that DIR lacks")
     add("--against", default="none", metavar="REV", help="a commit to compare with (default: none)")
@@ -138,7 +139,7 @@ async def _measure(
     organisation: Organisation, setup: str, servers: Servers, arguments: argparse.Namespace
 ) -> dict[str, _Outcome]:
     """Print the figures of each phase, and return its outcome."""
-    day = Day(organisation, servers, arguments.speed)
+    day = Day(organisation, servers, arguments.speed, uses_push=arguments.push)
     try:
         arrival = await _phase(f"{setup}: arrival", day, servers, day.arrive(arguments.arrival))
         print(f"mail programs that had to connect again: {day.reconnections:,}")

@@ -13,6 +13,9 @@ from contextlib import closing
 from typing import Final
 from urllib.parse import urlencode
 
+from wsproto import ConnectionType, WSConnection
+from wsproto.events import AcceptConnection, Event, Ping, Pong, Request, TextMessage
+
 from bench.day import history
 from penncloud.platform.http_server import IDLE_S
 
@@ -20,6 +23,7 @@ HOST: Final = "127.0.0.1"
 _LINE_BYTES: Final = 1024 * 1024
 # A request on an older connection could arrive while the server closes it (RFC 9112, 9.5).
 _MAX_IDLE_S: Final = IDLE_S - 5
+_PING_S: Final = 30.0
 _ETAG: Final = b'<d:propfind xmlns:d="DAV:"><d:prop><d:getetag/></d:prop></d:propfind>'
 _LISTING: Final = (
     b'<d:propfind xmlns:d="DAV:" xmlns:oc="http://owncloud.org/ns"><d:prop><d:resourcetype/>'
@@ -161,6 +165,61 @@ class SyncClient(HttpClient):
     async def _propfind(self, path: str, body: bytes, depth: int) -> bytes:
         headers = {"Depth": str(depth), "Content-Type": "application/xml"}
         return await self.request("PROPFIND", self._root + path, body, headers, status=207)
+
+
+class PushSocket:
+    """The WebSocket of Nextcloud's desktop client, which also sends pings."""
+
+    def __init__(self, streams: _Streams) -> None:
+        self._reader, self._writer = streams
+        self._websocket = WSConnection(ConnectionType.CLIENT)
+        self._events: list[Event] = []
+        self._ping_at: float | None = None
+
+    @classmethod
+    async def open(cls, port: int, name: str) -> PushSocket:
+        socket = cls(await asyncio.open_connection(HOST, port))
+        try:
+            socket._send(Request(f"localhost:{port}", "/push/ws"))
+            if not isinstance(answer := await socket._event(), AcceptConnection):
+                raise WrongAnswer(f"no WebSocket: {answer}")
+            socket._send(TextMessage(name), TextMessage(history.APP_PASSWORD))
+            await socket.expect("authenticated")
+            socket._send(TextMessage("listen notify_file_id"))
+            socket._ping_at = time.monotonic() + _PING_S
+        except BaseException:
+            socket.close()
+            raise
+        return socket
+
+    async def expect(self, text: str) -> None:
+        """Wait for the next message."""
+        while isinstance(event := await self._event(), Ping | Pong):
+            if isinstance(event, Ping):
+                self._send(event.response())
+        if event != TextMessage(text):
+            raise WrongAnswer(f"expected {text}, not {event}")
+
+    async def _event(self) -> Event:
+        while not self._events:
+            try:
+                async with asyncio.timeout_at(self._ping_at):
+                    data = await self._reader.read(_LINE_BYTES)
+            except TimeoutError:
+                self._send(Ping())
+                self._ping_at = time.monotonic() + _PING_S
+                continue
+            if not data:
+                raise ConnectionError("the server has closed the WebSocket")
+            self._websocket.receive_data(data)
+            self._events += self._websocket.events()
+        return self._events.pop(0)
+
+    def _send(self, *events: Event) -> None:
+        self._writer.write(b"".join(map(self._websocket.send, events)))
+
+    def close(self) -> None:
+        self._writer.close()
 
 
 class Browser(HttpClient):

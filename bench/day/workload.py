@@ -19,7 +19,15 @@ from typing import Any, Final
 from attrs import Factory, define, frozen
 
 from bench.day import history
-from bench.day.clients import Browser, MailProgram, SyncClient, WrongAnswer, deliver, find
+from bench.day.clients import (
+    Browser,
+    MailProgram,
+    PushSocket,
+    SyncClient,
+    WrongAnswer,
+    deliver,
+    find,
+)
 from bench.day.setups import Servers
 from penncloud.services.cloud import Cloud
 
@@ -76,6 +84,8 @@ class _User:
     browser: Browser
     # A word in the subject of the last message whose delivery was confirmed.
     newest: str
+    # Set when the sync client is told of the next change.
+    told: asyncio.Event = Factory(asyncio.Event)
 
 
 @frozen
@@ -89,13 +99,16 @@ class _Activity:
 
 
 class Day:
-    """The programs of all users. `speed` multiplies all rates."""
+    """The programs of all users. `speed` multiplies all rates. With `uses_push`, nobody polls."""
 
-    def __init__(self, organisation: Organisation, servers: Servers, speed: float) -> None:
+    def __init__(
+        self, organisation: Organisation, servers: Servers, speed: float, *, uses_push: bool = False
+    ) -> None:
         self.record = Record()
         self.reconnections = 0
         self._servers = servers
         self._speed = speed
+        self._uses_push = uses_push
         self._random = random.Random(1)
         self._numbers = count(max(organisation.messages, organisation.files, _SMALL))
         self._users: list[_User] = []
@@ -129,7 +142,7 @@ class Day:
         for user in self._users:
             at = began + self._random.uniform(0, seconds)
             self._plan(self._start_mail_program(user, at))
-            self._plan(self._request("sync client connects", at, user.sync.connect))
+            self._plan(self._request("sync client connects", at, partial(self._start_sync, user)))
         await self._finish()
         for user in self._with_browser:
             await self._request("browser logs in", time.monotonic(), user.browser.log_in)
@@ -143,9 +156,9 @@ class Day:
         """Send the requests of this time, and wait for their answers."""
         began, interval_s = time.monotonic(), POLL_S / self._speed
         for user in self._users:
-            self._plan(
-                self._poll(user, began + self._random.uniform(0, interval_s), began + seconds)
-            )
+            at = began + self._random.uniform(0, interval_s)
+            if not self._uses_push:
+                self._plan(self._poll(user, at, began + seconds))
         for name, activity in self.activities.items():
             users = self._with_browser if activity.needs_browser else self._users
             total = activity.per_hour * len(self._users) * self._speed * seconds / 3600
@@ -236,6 +249,19 @@ class Day:
                         awaited.set_result(text)
                     await program.command(f"UID STORE {fetched} +FLAGS.SILENT (\\Seen)")
 
+    async def _start_sync(self, user: _User) -> None:
+        await user.sync.connect()
+        if self._uses_push:
+            socket = await PushSocket.open(self._servers.web_port, user.name)
+            self._listen("idle sync client", self._wait_for_files(user, socket))
+
+    async def _wait_for_files(self, user: _User, socket: PushSocket) -> None:
+        with closing(socket):
+            while True:
+                await socket.expect("notify_file")
+                user.told.set()
+                user.told = asyncio.Event()
+
     async def _poll(self, user: _User, at: float, end: float) -> None:
         async def poll() -> None:
             for path in (await user.sync.poll())[-1:]:
@@ -275,7 +301,17 @@ class Day:
     async def _upload(self, user: _User) -> None:
         project, folder, _ = history.file_path(self._random.randrange(user.files))
         content = self._random.randbytes(self._random.choice(_UPLOADS))
-        await user.sync.upload(f"{project}/{folder}/upload-{next(self._numbers)}.bin", content)
+        path = f"{project}/{folder}/upload-{next(self._numbers)}.bin"
+        told, began = user.told, time.monotonic()
+
+        async def sync() -> None:
+            await told.wait()
+            await user.sync.discover(path)
+
+        await user.sync.upload(path, content)
+        if self._uses_push:
+            kind = self._kind("upload until the sync client has listed it", user, "files")
+            self._plan(self._request(kind, began, sync))
 
     async def _download(self, user: _User) -> None:
         await user.sync.download(self._random.randrange(user.files))

@@ -11,11 +11,11 @@ from tests.processes.cluster import program_environment
 
 
 class DayTests(SynchronousTestCase):
-    def check(self, setup):
+    def check(self, setup, *options, sync="sync client polls"):
         sizes = ["--users=4", "--messages=60", "--files=250"]
         times = ["--arrival=0.1", "--seconds=2", "--speed=100"]
         done = subprocess.run(
-            [sys.executable, "-m", "bench.day", f"--setups={setup}", *sizes, *times],
+            [sys.executable, "-m", "bench.day", f"--setups={setup}", *sizes, *times, *options],
             env=program_environment(),
             capture_output=True,
             text=True,
@@ -23,11 +23,14 @@ class DayTests(SynchronousTestCase):
         )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         work = done.stdout.partition(f"## {setup}: work")[2]
-        for kind in ("sync client polls", "delivery until the idle program has it, large", "total"):
+        for kind in (sync, "delivery until the idle program has it, large", "total"):
             self.assertRegex(work, rf"\| {re.escape(kind)} \| [\d.]*[1-9]")
 
     def test_single(self):
         self.check("single")
+
+    def test_push(self):
+        self.check("single", "--push", sync="upload until the sync client has listed it, large")
 
     def test_postgres_with_s3(self):
         self.check("postgres")
