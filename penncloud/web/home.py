@@ -66,9 +66,9 @@ class _HomePage(Pages):
 
     async def _mail(self, user: str) -> str:
         mailbox = self._cloud.mail.shared.own(user).mailbox
-        overview = await shown_overview(mailbox)
+        overview = await shown_overview(mailbox, only_inbox=True)
         unread = _unread(overview)
-        shared = await self._cloud.mail.shared.of(user, overview)
+        shared = await self._cloud.mail.shared.of(user, overview, only_inbox=True)
         mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []
         return self._macro("home_parts.html", "mail")(
             user,

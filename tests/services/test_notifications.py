@@ -206,6 +206,7 @@ class MailTests(NotificationCase):
         self.assertEqual((self.pushed, self.texts("carl")), ([("berta", "Keys · Text")], []))
 
     def test_reads_do_not_grow_with_the_inbox(self):
+        self.do(self.notifications.news("berta"))  # From now on, each call asks for stamps.
         costs = []
         for size in (30, 10):
             for number in range(size):
@@ -214,7 +215,10 @@ class MailTests(NotificationCase):
             self.news()
             costs.append((self.table.cost["requests"], self.table.cost["cells"]))
         self.assertEqual(costs[0], costs[1])
-        self.assertEqual(costs[0][0], 4)
+        self.assertEqual(costs[0][0], 5)
+        self.table.cost.clear()
+        self.news()
+        self.assertEqual(self.table.cost["requests"], 2)
 
 
 class ShareTests(NotificationCase):
