@@ -3,6 +3,7 @@ from html import escape, unescape
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from markdown_it.common.normalize_url import normalizeLink
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.chat.text.emojis import emoji_for, names_by_emoji, one_emoji
@@ -179,3 +180,19 @@ class EmojiTests(SynchronousTestCase):
     def test_one_emoji_has_one_form(self):
         self.assertEqual([one_emoji("❤"), one_emoji("❤️"), one_emoji("👍🏽")], ["❤️", "❤️", "👍🏽"])
         self.assertEqual({one_emoji(each) for each in ("", "a", "1", "👍👍", "👍 ", "🏽")}, {None})
+
+
+class ShortcutTests(SynchronousTestCase):
+    """Single lines and plain addresses skip parts of the parser."""
+
+    @settings(max_examples=200, derandomize=True, deadline=None, database=None)
+    @given(st.text("aé²1 \t\xa0*_`|#>-.[]()\\", max_size=12))
+    def test_a_line_looks_like_a_paragraph_of_a_longer_text(self, rest):
+        line = f"a *b* {rest}"
+        self.assertEqual(to_html(line), to_html(f"{line}\n"))
+
+    @settings(max_examples=200, derandomize=True, deadline=None, database=None)
+    @given(st.text("aZ1é/._~?=&#+-%", max_size=10))
+    def test_an_address_is_normalized_as_by_the_library(self, rest):
+        url = f"https://example.org{rest}"
+        self.assertIn(f'href="{escape(normalizeLink(url))}"', to_html(f"[label]({url})"))

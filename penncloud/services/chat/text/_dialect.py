@@ -44,6 +44,12 @@ _SPECIAL: Final = re.compile(
 )
 _REST_OF_NAME: Final = re.compile(r"(?:\.?[\w-])++")
 _LOCAL_URL: Final = re.compile(r"/(?![/\\])")
+# Normalizing would not change such a URL.
+_PLAIN_URL: Final = re.compile(
+    r"https?://[a-z0-9-]{1,40}(?:\.[a-z0-9-]{1,40}){0,5}(?:/[A-Za-z0-9/._~?=&#+-]*)?"
+)
+# A single line that begins with a letter can only be a paragraph.
+_SENTENCE: Final = re.compile(r"[^\W\d_][^\n\r]*(?<!\s)")
 _ESCAPABLE: Final = frozenset("*_~`[]@#:>|")
 _ESCAPED_ITEM: Final = re.compile(r" *(?:\\-|\d+\\[.)])")
 _LITERAL_BACKSLASHES: Final = re.compile(r"\\[0-9A-Za-z\\]|¯\\_")
@@ -57,7 +63,15 @@ _MAX_LEVELS: Final = 10
 
 
 def parse(text: str) -> list[Token]:
-    return _PARSER.parse(_separate_fences(text) if "```" in text else text)
+    if "```" in text:
+        text = _separate_fences(text)
+    if _SENTENCE.fullmatch(text):
+        return [
+            Token("paragraph_open", "p", 1),
+            *parse_line(text),
+            Token("paragraph_close", "p", -1),
+        ]
+    return _PARSER.parse(text)
 
 
 def parse_line(text: str) -> list[Token]:
@@ -257,6 +271,9 @@ def _is_wide(character: str) -> bool:
 
 
 class _Parser(MarkdownIt):
+    def normalizeLink(self, url: str) -> str:
+        return url if _PLAIN_URL.fullmatch(url) else super().normalizeLink(url)
+
     def validateLink(self, url: str) -> bool:
         return is_harmless(url) or _LOCAL_URL.match(url) is not None
 
