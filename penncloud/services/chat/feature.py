@@ -59,7 +59,7 @@ class ChatFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         self._environment = common.environment
-        self.lists = Lists(common.table, common.notifications)
+        self.lists = Lists(common.table, common.notifications, common.environment.now)
         self.channels = Channels(common, self.lists)
         self.attachments = Attachments(common)
         self._notifier = Notifier(common, self.channels, self.lists)
@@ -77,7 +77,7 @@ class ChatFeature(Feature):
         self._indexer = Indexer(common)
 
     def notification_source(self) -> Source:
-        return ChatNotifications(self._table, self.lists)
+        return ChatNotifications(self._table, self.lists, self._environment.now)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {

@@ -136,7 +136,8 @@ async def remove_channel_member(call: Call, name: Name, user: Name) -> None:
 @api.route("GET", "/chat/memberships")
 async def list_memberships(call: Call, paging: Paging) -> Page[ChannelMembership]:
     """List your channels and direct conversations with their unread counts, in the order of their ids."""
-    page = paging.cut(await call.cloud.chat.lists.of(call.user), lambda each: each.channel.id)
+    listed = await call.cloud.chat.lists.after(call.user, paging.after, paging.limit + 1)
+    page = paging.page(listed, lambda each: each.channel.id)
     return Page(await gather(_membership(call, each) for each in page.items), page.after)
 
 

@@ -72,10 +72,10 @@ class NewsTopic:
         news = await self._cloud.notifications.news(user)
         self._rows.put(user, tuple(news.rows), size_bytes=len(news.rows) * _ROW_BYTES)
         stamp = b" ".join(news.rows).decode()
-        if _version(news) == cursor:
+        if (position := _version(news)) == cursor:
             return Batch([], stamp=stamp)
         state = await state_of(self._cloud, user, news)
-        return Batch([Event(_version(news), state)], stamp=stamp)
+        return Batch([Event(position, state)], stamp=stamp)
 
 
 @frozen

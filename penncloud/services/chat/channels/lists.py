@@ -11,16 +11,18 @@ member.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
+from functools import partial
 from typing import Final, Literal
 
 import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
+from penncloud.platform.long_work import chunks
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.notifications import Notifications
-from penncloud.services.base.records import MARK, WHOLE_ROW, Row, RowKind, Span, json_of
+from penncloud.services.base.records import MARK, WHOLE_ROW, Row, RowCache, RowKind, Span, json_of
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.membership import end_webhooks, set_following
@@ -38,11 +40,13 @@ from penncloud.services.chat.model import (
 )
 from penncloud.services.identity.logins.ways_in import announcement_prefix
 from penncloud.store.table import Table
+from penncloud.store.wire.limits import MAX_STAMP_ROWS
 
 MAX_CHANNELS_PER_USER: Final = 500
 # A position that is set further back counts so many messages as unread.
 _MAX_MARKED_UNREAD: Final = 500
 _AT_ONCE: Final = 16
+_CACHED_BYTES: Final = 16 * 1024 * 1024
 
 Level = Literal["all", "mentions", "muted"]
 
@@ -100,9 +104,14 @@ class Listed:
 class Lists:
     """The lists of all users. The methods raise Unavailable."""
 
-    def __init__(self, table: Table, notifications: Notifications) -> None:
+    def __init__(
+        self, table: Table, notifications: Notifications, now: Callable[[], float]
+    ) -> None:
         self._table = table
         self._notifications = notifications
+        self._accesses: RowCache[tuple[str, str], Access[Read] | None] = RowCache(
+            table, _CACHED_BYTES, now
+        )
 
     async def entries(self, user: str) -> dict[str, Entry]:
         """Return the entries of a user by the ids of their channels, without checking access."""
@@ -112,9 +121,33 @@ class Lists:
     async def of(self, user: str) -> list[Listed]:
         """Return a user's channels: `general`, the others by name, then direct ones."""
         entries = await self.entries(user)
-        found = await gather(find_access(self._table, user, each) for each in entries)
-        listed = [Listed(x, entries[x.channel.id]) for x in found if x is not None and x.is_member]
+        listed = await self._listed(user, entries, list(entries))
         return sorted(listed, key=lambda each: _order(each.channel))
+
+    async def after(self, user: str, last_id: str, limit: int) -> list[Listed]:
+        """Return the first of a user's channels whose ids are greater than a text."""
+        entries = await self.entries(user)
+        listed: list[Listed] = []
+        for ids in chunks(sorted(each for each in entries if each > last_id), limit):
+            listed += await self._listed(user, entries, ids)
+            if len(listed) >= limit:
+                break
+        return listed[:limit]
+
+    async def _listed(
+        self, user: str, entries: dict[str, Entry], ids: Sequence[str]
+    ) -> list[Listed]:
+        """Return those of some channels whose member the user is. Only the changed ones are read."""
+        found: list[Access[Read] | None] = []
+        for some in chunks(ids, MAX_STAMP_ROWS - 1):  # One more row has the groups.
+            reads = {(user, x): partial(find_access, self._table, user, x) for x in some}
+            found += await self._accesses.get_many(reads)
+        return [Listed(x, entries[x.channel.id]) for x in found if x is not None and x.is_member]
+
+    async def entries_for(self, user: str, ids: Sequence[str]) -> list[Entry]:
+        """Return a user's entries for some channels, without checking access."""
+        found = await self._row(user).get_many([_ENTRIES[each] for each in ids])
+        return [each or Entry() for each in found]
 
     async def get(self, access: Access[Read]) -> Listed:
         entry = await self._row(access.user).get(_ENTRIES[access.channel.id], Entry())

@@ -7,13 +7,13 @@ That about being added to a channel has an empty id, so reading up to any messag
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Final
 
-from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.notifications import (
     Current,
     Kind,
@@ -22,8 +22,9 @@ from penncloud.services.base.notifications import (
     Source,
     shortened,
 )
+from penncloud.services.base.records import RowCache
 from penncloud.services.chat.access import find_access
-from penncloud.services.chat.channels.lists import Lists
+from penncloud.services.chat.channels.lists import Entry, Lists
 from penncloud.services.chat.model import Message
 from penncloud.services.chat.text.markup import plain_text
 from penncloud.store.table import Table
@@ -35,6 +36,7 @@ ALL_MESSAGES: Final = Kind("channel", "Channels that notify of all messages", is
 # Ends the key for a mention that an edit has added. It is new even if the message has been read.
 EDITED: Final = "/edited"
 ADDED: Final = "/added/"
+_CACHED_BYTES: Final = 8 * 1024 * 1024
 
 
 def excerpt(message: Message) -> str:
@@ -42,47 +44,64 @@ def excerpt(message: Message) -> str:
     return plain_text(message.text) or ", ".join(each.name for each in message.attachments)
 
 
-@frozen
 class ChatNotifications(Source):
-    """Takes three reads for each channel that has notifications."""
+    """Reads the user's positions, and those channels with notifications that have changed."""
 
     name = "chat"
     kinds = (MENTION, DIRECT, REPLY, ALL_MESSAGES)
 
-    _table: Table
-    _lists: Lists
+    def __init__(self, table: Table, lists: Lists, now: Callable[[], float]) -> None:
+        self._table = table
+        self._lists = lists
+        self._messages: RowCache[tuple[str, ...], dict[str, Message] | None] = RowCache(
+            table, _CACHED_BYTES, now
+        )
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> Current:
+        if not stored:
+            return Current([], 0)
         by_channel = defaultdict(list)
         for each in stored:
             by_channel[each.key.split("/")[1]].append(each)
-        found = await gather(self._still_new(user, *each) for each in by_channel.items())
-        notifications = [each for some in found for each in some]
-        return Current(notifications, len(notifications))
+        keys = [(user, channel, *map(_message_id, some)) for channel, some in by_channel.items()]
+        entries, found = await both(
+            self._lists.entries_for(user, list(by_channel)),
+            self._messages.get_many({key: partial(self._read, *key) for key in keys}),
+        )
+        new: list[Notification] = []
+        for some, entry, messages in zip(by_channel.values(), entries, found, strict=True):
+            if messages is not None:
+                new += _still_new(some, entry, messages)
+        return Current(new, len(new))
 
-    async def _still_new(
-        self, user: str, channel_id: str, stored: Sequence[Notification]
-    ) -> list[Notification]:
+    async def _read(self, user: str, channel_id: str, *ids: str) -> dict[str, Message] | None:
+        """Return the messages that exist by their ids, or None if the user may not read them."""
         access = await find_access(self._table, user, channel_id)
         if access is None:
-            return []
-        ids = [each.key.split("/")[2] for each in stored]
-        listed, found = await both(self._lists.get(access), access.history.get_many(ids))
-        messages = {each.id: each for each in found if not each.is_deleted}
-        new = []
-        for notification, message in zip(stored, map(messages.get, ids), strict=True):
-            if message is None:
-                if listed.entry.is_new and ADDED in notification.key:
-                    new.append(notification)
-                continue
-            # A user who has the channel open can read a message before its notification is added.
-            is_read = not message.thread and message.id <= listed.entry.read_id
-            if is_read and not notification.key.endswith(EDITED):
-                continue
-            if message.edited:
-                new.append(shortened(replace(notification, text=excerpt(message))))
-            else:
-                new.append(notification)
-        return new
+            return None
+        return {x.id: x for x in await access.history.get_many(ids) if not x.is_deleted}
+
+
+def _message_id(notification: Notification) -> str:
+    return notification.key.split("/")[2]
+
+
+def _still_new(
+    stored: Sequence[Notification], entry: Entry, messages: dict[str, Message]
+) -> Iterator[Notification]:
+    for notification in stored:
+        message = messages.get(_message_id(notification))
+        if message is None:
+            if entry.is_new and ADDED in notification.key:
+                yield notification
+            continue
+        # A user who has the channel open can read a message before its notification is added.
+        is_read = not message.thread and message.id <= entry.read_id
+        if is_read and not notification.key.endswith(EDITED):
+            continue
+        if message.edited:
+            yield shortened(replace(notification, text=excerpt(message)))
+        else:
+            yield notification
