@@ -36,6 +36,8 @@ _PR_SET_CHILD_SUBREAPER: Final = 36
 SWITCH_INTERVAL_S: Final = 0.0001
 # A threshold of the garbage collector that is not reached.
 _NEVER: Final = 2**31 - 1
+# Collections of the middle generation. The default is 10.
+_FULL_COLLECTION_AFTER: Final = 100
 
 
 def use_monotonic_clock(reactor: Any) -> None:
@@ -97,9 +99,12 @@ def freeze_heap() -> None:
     """Exempt the present objects from garbage collection. Call it when a server has loaded its code.
 
     Otherwise each full collection visits the objects of all modules, which takes about 100 ms.
+
+    A full collection takes as long with some hundred connections, and finds little. So it becomes rarer.
     """
     gc.collect()
     gc.freeze()
+    gc.set_threshold(*gc.get_threshold()[:2], _FULL_COLLECTION_AFTER)
 
 
 class TooManyCalls(PennCloudError):
