@@ -23,9 +23,10 @@ import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from pathlib import Path
 
-from bench.chat.pages import Page, open_pages, prepare
+from bench.chat.pages import READ_PAUSE_S, Page, open_pages, prepare
 from bench.chat.prosody import Occupant, running_prosody
 from bench.chat.tally import Result, Tally
 from bench.idle import server_pids, server_usage
@@ -41,6 +42,7 @@ def main() -> None:
     add("--rate", type=float, default=100.0, help="messages a second")
     add("--seconds", type=float, default=30.0)
     add("--reading", type=float, default=1.0, help="share of people who report read positions")
+    add("--read-pause", type=float, default=READ_PAUSE_S, help="seconds; 30 in version 0.4")
     add("--typing", type=float, default=0.0, help="reports of typing a second")
     add("--history", default="", help="numbers of messages in further channels")
     add("--kill", action="store_true", help="kill a server every few seconds")
@@ -77,7 +79,9 @@ def _measure_cloud(arguments: argparse.Namespace, directory: Path) -> Result:
             for size in sizes:
                 await _open_channel(pages[0], size)
             readers = pages[: int(len(pages) * arguments.reading)]
-            beside = [page.read_along for page in readers]
+            beside: list[Callable[[], Awaitable[None]]] = [
+                partial(page.read_along, arguments.read_pause) for page in readers
+            ]
             if arguments.typing:
                 beside.append(lambda: _type(pages, arguments.typing))
             if arguments.kill:

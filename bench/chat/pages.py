@@ -25,9 +25,8 @@ from tests.processes.cluster import RunningCluster
 
 # Channels whose unread counts a person follows, besides `general`.
 _JOINED: Final = 5
-# As in the page's script.
-_PAUSE_S: Final = 5.0
-_MAX_PAUSES: Final = 6
+# As in the page's script, after some minutes of a conversation.
+READ_PAUSE_S: Final = 120.0
 _RETRY_S: Final = 0.2
 _MAX_ATTEMPTS: Final = 1000
 _LOST: Final = (OSError, asyncio.IncompleteReadError, WrongAnswer, ValueError)
@@ -124,19 +123,15 @@ class Page:
                     self._tally.notice(self, data)
                     self._unread = re.search(rb'"cursor":"(\w+)_', data)[1]
 
-    async def read_along(self) -> None:
-        """Report the read position until the task is cancelled."""
-        await asyncio.sleep(random.random() * _PAUSE_S * _MAX_PAUSES)
+    async def read_along(self, pause_s: float) -> None:
+        """Report the read position until the task is cancelled. Each page is somewhere in its pause."""
+        await asyncio.sleep(random.random() * pause_s)
         read = NO_ID.encode()
         while True:
             if self._unread > read:
                 read = self._unread
                 await self._post("read", {"message": read.decode()})
-            for _ in range(_MAX_PAUSES):
-                earlier = self._unread
-                await asyncio.sleep(_PAUSE_S)
-                if self._unread == earlier:
-                    break
+            await asyncio.sleep(pause_s)
 
     async def say(self, number: int, text: str) -> None:
         await self._post("messages", {"id": f"message-{number}", "text": text})

@@ -82,6 +82,42 @@ class ChatJourney(Journey):
             visitors.append(visitor)
         return visitors
 
+    def test_a_conversation_takes_few_positions_and_none_is_lost(self):
+        rosa, sam = (each.page for each in self.meet("rosa", "sam"))
+        sam.clock.install()
+        sent = []
+        sam.on(
+            "request", lambda x: "/chat/" in x.url and x.url.endswith("/read") and sent.append(x)
+        )
+
+        def write(text):
+            post(rosa, text)
+            expect(message(sam, text)).to_be_in_viewport()
+            sam.clock.run_for(100)
+            return message(sam, text).get_attribute("data-id")
+
+        def is_stored(message_id):
+            return lambda x: x.url.endswith("/read") and message_id in x.request.post_data
+
+        for number in range(10):
+            write(f"Message {number}")
+            sam.clock.fast_forward(11_000)
+        self.assertLessEqual(len(sent), 6)
+        last = write("Before another window")
+        with sam.expect_response(is_stored(last)):
+            sam.evaluate("dispatchEvent(new Event('blur'))")
+        # The fake clock hides that a page was reloaded.
+        post(sam, "Before a reload")
+        expect(message(rosa, "Before a reload")).to_be_in_viewport()
+        rosa.reload()
+        expect(field(rosa)).to_be_focused()
+        self.assertEqual(rosa.locator(".new-line").count(), 0)
+        write("Before leaving")
+        channel = sam.locator(".timeline").get_attribute("data-channel")
+        sam.get_by_role("link", name="Browse channels").click()
+        expect(sam.locator(".timeline")).to_have_count(0)
+        expect(sam.locator(f".channel-link[data-id={channel}] [data-count]")).to_have_text("0")
+
     def test_conversation(self):
         """Each one sees at once what the other one writes and changes, also after a lost connection."""
         visitor, other = self.meet("carl", "dora")

@@ -1,12 +1,14 @@
 // The reader's position in a channel: marks what was seen as read, and places the "new" line.
 
 import { subscribe } from "../events.js";
+import { sessionName } from "../http.js";
 import { clearSeen } from "../notifications.js";
 import { ask, channelUrl } from "./requests.js";
 
-// At most one request in this time. While the position keeps moving, as in a busy channel, several pauses follow each other.
-const PAUSE_MS = 5000;
-const MAX_PAUSES = 6;
+// The pause after a request doubles while a conversation goes on, so that a message does not cost a write for each reader.
+// Nothing waits for it when the user turns to something else.
+const MIN_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 120_000;
 const BEFORE_ALL = "0000000000000000";
 
 export class Reading {
@@ -16,7 +18,9 @@ export class Reading {
   #seen; // the id of the newest message that was in view
   #stored; // the position that the server has
   #request = null; // the last one
-  #isPausing = false;
+  #pause = null; // the timer
+  #pauseMs = MIN_PAUSE_MS;
+  #pausedUntilMs = -Infinity;
   #hasSeenLine = false;
 
   /** `list` is the list of the channel, or of a thread. Only the first has a line. */
@@ -30,9 +34,35 @@ export class Reading {
     list.addEventListener("move", look);
     document.addEventListener("visibilitychange", look, { signal: leaving.signal });
     document.addEventListener("news", look, { signal: leaving.signal });
-    addEventListener("pagehide", () => this.#seen > this.#stored && this.#store(), { signal: leaving.signal });
+    for (const type of ["blur", "beforeunload", "pagehide"]) {
+      addEventListener(type, () => this.#leave(type), { signal: leaving.signal });
+    }
     if (!list.thread) {
-      this.#keepLine(Number(unread) > 0 ? read : null);
+      this.#continueAfterReload();
+      const isAllSeen = this.#seen > read && this.#seen === list.messages.at(-1)?.dataset.id;
+      this.#keepLine(Number(unread) > 0 && !isAllSeen ? this.#seen : null);
+    }
+  }
+
+  #leave(type) {
+    if (this.#seen > this.#stored) {
+      this.#store();
+      if (type !== "blur" && !this.#list.thread) {
+        sessionStorage.setItem(this.#reloadKey, this.#seen);
+      }
+    }
+  }
+
+  get #reloadKey() {
+    return `chat-seen/${sessionName}/${this.#channel}`;
+  }
+
+  // The server can have rendered this page before the last one stored its position.
+  #continueAfterReload() {
+    const seen = sessionStorage.getItem(this.#reloadKey) ?? "";
+    sessionStorage.removeItem(this.#reloadKey);
+    if (performance.getEntriesByType("navigation")[0]?.type === "reload" && seen > this.#seen) {
+      this.#seen = seen;
     }
   }
 
@@ -74,7 +104,7 @@ export class Reading {
       this.#button.hidden = this.#hasSeenLine || !isAbove;
     }
     // A phone ends a hidden page without another event.
-    if (this.#seen > this.#stored && (!this.#isPausing || document.hidden)) {
+    if (this.#seen > this.#stored && (this.#pause === null || document.hidden)) {
       this.#store();
     }
   }
@@ -83,6 +113,7 @@ export class Reading {
   async markUnread(id) {
     this.#isHeld = true;
     this.#seen = this.#stored;
+    sessionStorage.removeItem(this.#reloadKey);
     await this.#request;
     try {
       const { read } = await ask(channelUrl(this.#channel, "unread"), { message: id });
@@ -137,18 +168,23 @@ export class Reading {
   async #store() {
     const [message, before] = [this.#seen, this.#stored];
     this.#stored = message;
-    this.#isPausing = true;
+    const wasQuiet = performance.now() > this.#pausedUntilMs + MAX_PAUSE_MS;
+    this.#pauseFor(wasQuiet ? MIN_PAUSE_MS : Math.min(2 * this.#pauseMs, MAX_PAUSE_MS));
     this.#request = ask(channelUrl(this.#channel, "read"), { message, thread: this.#list.thread }, { keepalive: true })
       .then(() => true, (error) => !error.retryable);
-    const isDone = await this.#request;
-    for (let pauses = 0, earlier = null; pauses < MAX_PAUSES && earlier !== this.#seen; pauses += 1) {
-      earlier = this.#seen;
-      await new Promise((resolve) => { setTimeout(resolve, PAUSE_MS); });
-    }
-    if (!isDone && this.#stored === message) {
+    if (!(await this.#request) && this.#stored === message) {
       this.#stored = before;
+      this.#pauseFor(MIN_PAUSE_MS);
     }
-    this.#isPausing = false;
-    this.look();
+  }
+
+  #pauseFor(pauseMs) {
+    clearTimeout(this.#pause);
+    this.#pauseMs = pauseMs;
+    this.#pausedUntilMs = performance.now() + pauseMs;
+    this.#pause = setTimeout(() => {
+      this.#pause = null;
+      this.look();
+    }, pauseMs);
   }
 }

@@ -144,7 +144,8 @@ class ReusedPageTests(ApiCase):
 
     async def page(self):
         """Return the page, and request it until it is reused again."""
-        return [await self.grace.get("/chat/c/lab") for _ in range(3)][0]
+        pages = [await self.grace.get("/chat/c/lab") for _ in range(3)]
+        return pages[0]
 
     async def test_it_reads_only_the_session_and_the_stamps(self):
         reads = self.cloud.table.record(READS)
