@@ -63,6 +63,7 @@ MAX_NAMES_CHARS: Final = 32 * 1024
 # Memory for the indexes of messages, and messages that are indexed at the same time.
 MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
 _CONCURRENT_INDEXING: Final = 3
+MAX_ENVELOPES_BYTES: Final = 8 * 1024 * 1024
 # Commands of one user that hold whole messages in memory at the same time.
 MAX_HOLDING_PER_USER: Final = 4
 # Smaller messages are indexed in the reactor's thread.
@@ -202,7 +203,7 @@ class MessageReader:
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
         self._indexes: Cache[tuple[str, bytes, bool], MessageIndex] = Cache(max_bytes)
-        self._envelopes: Cache[str, bytes] = Cache(max_bytes // 2)  # by `Entry.fields`
+        self._envelopes: Cache[str, bytes] = Cache(MAX_ENVELOPES_BYTES)  # by `Entry.fields`
         self._holding: WeakValueDictionary[str, DeferredSemaphore] = WeakValueDictionary()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 

@@ -525,8 +525,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         self._reply(code, status + message.decode())
 
     def _reply(self, code: int, text: str) -> None:
-        *lines, last = text.encode("ascii", "replace").splitlines() or [b""]
-        self.sendLine(b"".join([b"%d-%b\r\n" % (code, x) for x in lines]) + b"%d %b" % (code, last))
+        super().sendCode(code, text.encode("ascii", "replace"))
         self._errors += code >= 500
         if code >= 500 and self._errors > MAX_ERRORS:
             self.close("4.7.0 Too many errors")
