@@ -22,7 +22,7 @@ from wsproto.frame_protocol import CloseReason
 from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.timeouts import Timeout
-from penncloud.services.files.home.watches import HomeWatches
+from penncloud.services.files.watches import HomeWatches
 from penncloud.services.identity.accounts import Account, find_account
 from penncloud.services.identity.logins.login_tokens import Delegation, LoginTokens, TokenEnded
 from penncloud.services.identity.logins.login_watches import WatchedLogin
@@ -66,7 +66,7 @@ class PushServer:
 
     def __init__(self, context: WebContext) -> None:
         self.cloud = cloud = context.cloud
-        self.homes = HomeWatches(cloud.files.trees)
+        self.homes = HomeWatches(cloud.files)
         # An office has one address. Sockets without a login make room for new ones.
         limit = min(MAX_SOCKETS, context.environment.max_clients // 2)
         self.sockets: ConnectionTable[_PushSocket] = ConnectionTable(limit, limit)

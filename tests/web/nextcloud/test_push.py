@@ -8,9 +8,9 @@ from wsproto.events import BytesMessage, Ping, TextMessage
 
 from penncloud.platform.config import Http
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
-from penncloud.services.files.home.watches import HomeWatches
 from penncloud.services.files.lifecycle.legacy import count_folder_sizes
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.watches import HomeWatches
 from penncloud.services.identity.accounts import ProviderLink, Revocation
 from penncloud.services.identity.grants import Terms
 from penncloud.web.core.websocket import MAX_RECEIVED_BYTES, PING_S
@@ -206,7 +206,7 @@ class ChangeTests(PushCase):
             def watch_failed(self):
                 calls.append("failed")
 
-        HomeWatches(self.cloud.files.trees, max_owners=0).add("ann", Listener())
+        HomeWatches(self.cloud.files, max_owners=0).add("ann", Listener())
         self.servers.clock.advance(2)
         self.share()
         self.servers.clock.advance(2)

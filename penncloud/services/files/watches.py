@@ -27,6 +27,7 @@ from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.records import Row
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.service import Files
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import MEMBERSHIP_ROWS
@@ -54,8 +55,8 @@ class Listener(Protocol):
 class HomeWatches:
     """The users who have listeners in this process."""
 
-    def __init__(self, trees: Trees, max_owners: int = MAX_OWNERS) -> None:
-        self._trees = trees
+    def __init__(self, files: Files, max_owners: int = MAX_OWNERS) -> None:
+        self._trees = trees = files.trees
         self._queue = _ReadQueue(trees.environment)
         self._owners = _Owners(trees, self._queue, max_owners)
         self._users: dict[str, _User] = {}
