@@ -16,7 +16,15 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence, Set
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+    Set,
+)
 from functools import partial
 from itertools import chain
 from typing import Final
@@ -237,9 +245,15 @@ def _put(state: State) -> tuple[IfVersion, PutCell]:
     return INDEX_STATE.if_version(state.version), INDEX_STATE.put(state)
 
 
-def _numbers_with_all(segment: Segment, blocks: Mapping[TermRange, list[bytes]]) -> Sequence[int]:
-    found = [
-        set(chain.from_iterable(numbers for _, numbers in decode_terms(each, terms)))
-        for terms, each in blocks.items()
-    ]
-    return sorted(set.intersection(*found)) if found else range(segment.documents)
+def _numbers_with_all(segment: Segment, blocks: Mapping[TermRange, list[bytes]]) -> Iterable[int]:
+    """Return the numbers of the documents that have a term of each range, in ascending order."""
+    found: set[int] | None = None
+    # Longer words are rarer, and the first one that is missing ends the search.
+    for terms in sorted(blocks, key=lambda each: -len(each.start)):
+        lists = [numbers for _, numbers in decode_terms(blocks[terms], terms)]
+        if len(blocks) == len(lists) == 1:
+            return lists[0]  # A search mostly needs only the first few.
+        found = set(chain(*lists)) if found is None else found.intersection(chain(*lists))
+        if not found:
+            break
+    return range(segment.documents) if found is None else sorted(found)

@@ -179,7 +179,12 @@ def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[st
 
 
 def _encoded_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, msgspec.Raw]]:
-    for block in map(decode_block, blocks):
+    prefix = terms.prefix.encode(errors="ignore")
+    for data in map(zstandard.ZstdDecompressor().decompress, blocks):
+        # Most segments lack a rare word, and decoding a block takes many times as long as this.
+        if prefix not in data:
+            continue
+        block = msgspec.msgpack.decode(data, type=dict[str, msgspec.Raw])
         ordered = list(block)
         for term in ordered[bisect_left(ordered, terms.start) : bisect_left(ordered, terms.stop)]:
             yield term, block[term]

@@ -12,6 +12,14 @@ class TermRange:
     start: str
     stop: str
 
+    @property
+    def prefix(self) -> str:
+        """A text with which all its terms begin."""
+        prefix = self.start
+        while not self.stop.startswith(prefix):
+            prefix = prefix[:-1]
+        return prefix
+
 
 def only(term: str) -> TermRange:
     return TermRange(term, term + "\0")

@@ -86,7 +86,7 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         """Return UID, value and version of those of some messages that exist. `uids` is sorted."""
         if not uids:
             return []
-        if len(uids) < (uids[-1] - uids[0]) * _SPARSE:
+        if len(uids) == 1 or len(uids) < (uids[-1] - uids[0]) * _SPARSE:
             slots = await self.read_many([columns[uid] for uid in uids], max_value=max_value)
             return [
                 (uid, value, slot.version)

@@ -220,8 +220,8 @@ class MailIndex:
         groups = [[*each] for _, each in groupby(sorted(id_terms), lambda term: term[:_DAYS_CHARS])]
         if len(groups) > _MAX_ID_RANGES:
             groups = [[groups[0][0], groups[-1][-1]]]
-        ends = [(each[0].split()[0], each[-1].split()[0]) for each in groups]
-        prefixes = {TermRange(a, b + "!"): [_common_prefix(a, b)] for a, b in ends}
+        ranges = [TermRange(each[0].split()[0], each[-1].split()[0] + "!") for each in groups]
+        prefixes = {each: [each.prefix] for each in ranges}
         found = await gather(self.segments.read_with_words(x, prefixes) for x in state.segments)
         if not any(found):
             return set()
@@ -361,12 +361,6 @@ def document_of(entry: Entry) -> Document:
 def _has_garbage(state: IndexState, folders: Sequence[FolderStatus]) -> bool:
     messages = sum(each.messages for each in folders)
     return sum(each.documents for each in state.segments) > messages * _MAX_GARBAGE + 100
-
-
-def _common_prefix(one: str, other: str) -> str:
-    while not other.startswith(one):
-        one = one[:-1]
-    return one
 
 
 def _new_documents(entries: Iterable[Entry], known: Set[str]) -> dict[Document, list[Entry]]:
