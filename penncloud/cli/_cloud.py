@@ -7,7 +7,7 @@ import getpass
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 
-from penncloud.cli._cluster import get_cluster, with_table
+from penncloud.cli._cluster import get_cluster, get_records_key, with_table
 from penncloud.cli._command import DONE
 from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
@@ -29,7 +29,10 @@ def with_cloud(
             directory = None
             if needs_directory:
                 directory = connector_of(arguments).connect_directory(
-                    environment, cluster, deadline_s=arguments.timeout
+                    environment,
+                    cluster,
+                    deadline_s=arguments.timeout,
+                    key=get_records_key(arguments),
                 )
                 directory.start()
                 stack.push_async_callback(directory.stop)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final
+from pathlib import Path
+from typing import Final, cast
 
 import msgspec
 from twisted.internet.defer import maybeDeferred
@@ -13,12 +14,14 @@ from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
 from penncloud.deploy import cluster_file
+from penncloud.deploy.cloud_access import CloudAccess, read_records_key
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Cluster, cluster_section, parse_address, read_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.services.identity.user_names import user_name, user_names
+from penncloud.store.client.database_records import RecordsKey
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable
 
@@ -26,6 +29,7 @@ _POLL_S: Final = 0.5
 
 CoordinatorCommand = Callable[[CoordinatorClient, Environment], Awaitable[int]]
 DirectoryCommand = Callable[[ServerDirectory, Environment], Awaitable[int]]
+AccessCommand = Callable[[CloudAccess, Environment], Awaitable[int]]
 TableCommand = Callable[[Table, Environment], Awaitable[int]]
 
 
@@ -123,6 +127,14 @@ def get_credentials(arguments: argparse.Namespace) -> Credentials | None:
     return credentials
 
 
+def get_records_key(arguments: argparse.Namespace) -> RecordsKey | None:
+    """Return the key of the records in PostgreSQL, if this machine has it. Raises as `get_cluster`."""
+    cluster = get_cluster(arguments)
+    if not cluster.store.url or (arguments.config and not cluster.tls_dir):
+        return None
+    return read_records_key(Path(cluster.tls_dir or Layout.at(arguments.data).tls))
+
+
 def get_agents(arguments: argparse.Namespace) -> list[str]:
     """Return the addresses of agents to use while no coordinator answers: that of a local cluster."""
     if arguments.coordinators or arguments.config:
@@ -143,13 +155,18 @@ def with_coordinators(arguments: argparse.Namespace, command: CoordinatorCommand
     return with_directory(arguments, run)
 
 
+def with_cloud_access(arguments: argparse.Namespace, command: AccessCommand) -> int:
+    """Run a command with the records and the view, on either engine. Return its exit code."""
+    return with_directory(arguments, cast(DirectoryCommand, command))
+
+
 def with_directory(arguments: argparse.Namespace, command: DirectoryCommand) -> int:
     """Run a command with the directory of servers. Return its exit code."""
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:
         directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout
+            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
         )
         directory.start()
         try:

@@ -32,6 +32,7 @@ from penncloud.deploy.agent_client import (
 from penncloud.deploy.backup_host import BackupHost, PlanProtection
 from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.certificates import admin_certificate, ensure_certificates, renew_certificates
+from penncloud.deploy.cloud_access import connect_cloud
 from penncloud.deploy.cloud_configuration import agreed_settings
 from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
 from penncloud.deploy.configuration import Setting, has_workers, write_configuration
@@ -218,6 +219,7 @@ class SupervisingAgent:
 
     These are cluster.json, and the coordinators in the configuration, by which the servers find the cloud at
     their next start. `directory` is connected between `start` and `stop`, if the cloud has coordinators.
+    `cloud` is the `CloudAccess` of all duties. They can add handlers to `calls`.
     `launch` returns the function that starts a server's process. `on_change` is called after each change of a
     process's state.
     """
@@ -244,6 +246,7 @@ class SupervisingAgent:
         self._written: ClusterFile | None = None
         self._others = cluster_file.other_servers(layout)
         self.directory = CoordinatorClient(environment, cluster, renew_s=_RENEW_S)
+        self.cloud = connect_cloud(environment, layout, cluster)
         self.processes: dict[str, SupervisedProcess] = {}
         self._servers: dict[str, _ChildServer] = {}
         self._with_workers: set[str] = set()
@@ -259,15 +262,17 @@ class SupervisingAgent:
             advertise=topology.advertise,
             port=topology.agent_port,
         )
-        self._agent.calls.on_call(AddServer, self._add, SCALING_ROLES)
-        self._agent.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
-        self._agent.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
-        BackupProcess(environment, [f"--data={layout.root}"]).serve(self._agent.calls)
+        self.calls = self._agent.calls
+        self.calls.on_call(AddServer, self._add, SCALING_ROLES)
+        self.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
+        self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
+        BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
 
     async def start(self) -> None:
         """Start every server. Raises ConfigurationError if the agent cannot listen."""
         await self._agent.start()
+        self.cloud.start()
         for process in self.processes.values():
             process.start()
         self._plan_protection.start()
@@ -280,6 +285,7 @@ class SupervisingAgent:
         await self._plan_protection.stop()
         await self.directory.stop()
         await self._agent.stop()
+        await self.cloud.stop()
         for group in in_stop_order(self.topology.servers):
             # A server that is being removed may already be missing from `processes`.
             running = [self.processes[one.id] for one in group if one.id in self.processes]
@@ -384,6 +390,7 @@ class SupervisingAgent:
             address_text(node.host, node.port) for node in others if node.role == "coordinator"
         )
         topology = evolve(self.topology, other_coordinators=addresses)
+        self.cloud.use_coordinators(topology.coordinators)
         if topology != self.topology and topology.coordinators:
             try:
                 write_configuration(self._layout, topology, ())

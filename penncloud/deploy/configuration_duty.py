@@ -27,11 +27,10 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.config import read_sections
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
-from penncloud.store.client.directory import ClusterView, CoordinatorClient
+from penncloud.store.client.directory import ClusterView
 from penncloud.store.coordinator.records import read_record, update_record
 from penncloud.store.table import Unavailable
 
@@ -66,12 +65,7 @@ class ConfigurationDuty:
         self._agent = agent
         self._machine = agent.topology.machine
         self._serves = serves
-        cluster = read_cluster(layout)
-        credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
-        # The agent's own certificate may not read secret records. This client has no subscription to renew.
-        self._cloud = CoordinatorClient(
-            evolve(environment, credentials=credentials), cluster, renew_s=FILES_INTERVAL_S
-        )
+        self._cloud = agent.cloud
         self._running: Deferred[None] | None = None
         self._is_stopped = False
         self._has_published = False
@@ -80,14 +74,12 @@ class ConfigurationDuty:
         self._logged = ""
 
     def start(self) -> None:
-        if self._agent.topology.coordinators:
-            self._cloud.start()
+        """The work begins with `machine_is_ready`."""
 
     async def stop(self) -> None:
         self._is_stopped = True
         if self._running is not None:
             self._running.cancel()
-        await self._cloud.stop()
 
     async def machine_is_ready(self) -> list[str]:
         """Give the cloud what was changed on this machine, and follow the cloud from now on.
@@ -129,7 +121,6 @@ class ConfigurationDuty:
         await deferLater(self._clock, seconds)
 
     async def _read(self) -> CloudConfiguration:
-        self._cloud.use_coordinators(self._agent.topology.coordinators)
         return shared.decode((await read_record(self._cloud, shared.RECORD)).value)
 
     async def _check(self) -> bool:
@@ -181,7 +172,6 @@ class ConfigurationDuty:
                 )
             )
 
-        self._cloud.use_coordinators(self._agent.topology.coordinators)
         await update_record(self._cloud, shared.RECORD, merge)
         shared.agree(self._layout, shared.changed(agreed, changes))
         self._has_published = True

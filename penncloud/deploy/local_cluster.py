@@ -29,6 +29,7 @@ from zope.interface import implementer
 from penncloud.deploy import cluster_file
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.certificates import Renewal, agent_credentials, ensure_certificates
+from penncloud.deploy.cloud_access import ensure_records_key
 from penncloud.deploy.cloud_configuration import undo_trial
 from penncloud.deploy.configuration import (
     Document,
@@ -235,6 +236,7 @@ class LocalCluster:
         """Start the servers when the launcher is no longer `starting`. Raises ConfigurationError."""
         layout, environment = self._layout, self._environment
         await ensure_certificates(environment, layout, topology)
+        ensure_records_key(environment, layout)
         path = str(layout.configuration(topology.agent_id))
         document = read_file(path)
         self._agent = SupervisingAgent(

@@ -58,7 +58,7 @@ class MemoryConnector(Connector):
     def connect_table(self, environment, cluster):
         return self.table
 
-    def connect_directory(self, environment, cluster, *, deadline_s):
+    def connect_directory(self, environment, cluster, *, deadline_s, key=None):
         return self.directory
 
     def connect_agents(self, environment, cluster, directory, fallback):

@@ -1,4 +1,4 @@
-"""An in-memory implementation of `store.client.directory.ServerDirectory` for tests."""
+"""An in-memory implementation of `ServerDirectory` and `CloudAccess` for tests."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from collections.abc import Callable, Sequence
 import msgspec
 from attrs import define, field
 
+from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.store.client.directory import CallbackList, ClusterView, NodeInfo, NoSuchNode
+from penncloud.store.coordinator.state import Record
 from penncloud.store.table import Subscription, Unavailable
 
 OLD_SERVER = NodeInfo("http", "http-old", "127.0.0.1", 1, 1, "dead", data_version=0)
@@ -30,6 +32,8 @@ class MemoryDirectory:
     current: ClusterView = field(factory=lambda: ClusterView([], [], []))
     unavailable: bool = False
     _callbacks: CallbackList = field(factory=CallbackList)
+    records: dict[str, Record] = field(factory=dict)
+    _records_version: int = 0
 
     def start(self) -> None: ...
 
@@ -43,9 +47,25 @@ class MemoryDirectory:
         return _Registration()
 
     async def view(self) -> ClusterView:
+        self._require_available()
+        return self.current
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        self._require_available()
+        return {name: one for name, one in sorted(self.records.items()) if name.startswith(prefix)}
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        self._require_available()
+        if self.records.get(name, Record()).version != expected_version:
+            raise CallFailed("STALE", f"the record {name} was changed meanwhile")
+        self._records_version += 1
+        self.records[name] = Record(value, self._records_version)
+        if not value:
+            del self.records[name]
+
+    def _require_available(self) -> None:
         if self.unavailable:
             raise Unavailable("no coordinator answers")
-        return self.current
 
     async def set_enabled(self, node_id: str, enabled: bool) -> None:
         if all(node.id != node_id for node in self.current.nodes):

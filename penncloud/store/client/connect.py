@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, cast
 
+from msgspec.structs import replace
 from twisted.internet.defer import maybeDeferred
 
 from penncloud.platform.config import Cluster
@@ -28,6 +29,7 @@ from penncloud.store.table import (
 
 # The modules of other stores are imported when they are used, because they have optional requirements.
 if TYPE_CHECKING:
+    from penncloud.store.client.database_records import RecordsKey
     from penncloud.store.client.table_directory import TableDirectory
 
 _CHECK_TIMEOUT_S: Final = 5.0
@@ -107,16 +109,19 @@ def connect_directory(
     table: StoreTable | None = None,
     *,
     deadline_s: float = DEADLINE_S,
+    key: RecordsKey | None = None,
 ) -> CoordinatorClient | TableDirectory:
     """Return the directory of servers.
 
     `table` is the caller's table, which the directory then uses if it is stored there. `deadline_s` limits
-    calls to coordinators.
+    calls to coordinators and for records. `key` is that of the records in PostgreSQL.
     """
     if not cluster.store.url:
         return CoordinatorClient(environment, cluster, deadline_s)
     from penncloud.store.client.table_directory import TableDirectory
 
+    without_bucket = replace(cluster, store=replace(cluster.store, blobs=""))
+    table = table or connect_table(environment, without_bucket)
     return TableDirectory(
-        environment, table or connect_table(environment, cluster), machine=cluster.machine
+        environment, table, machine=cluster.machine, key=key, deadline_s=deadline_s
     )

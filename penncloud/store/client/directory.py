@@ -117,6 +117,10 @@ class ServerDirectory(Protocol):
 
     async def view(self) -> ClusterView: ...
 
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        """See `store.coordinator.records`. Servers read only the public ones. Raises CallFailed."""
+        ...
+
     async def set_enabled(self, node_id: str, enabled: bool) -> None:
         """Set whether a frontend receives new clients. The setting is durable.
 

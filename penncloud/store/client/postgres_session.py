@@ -61,6 +61,8 @@ from penncloud.store.wire.messages import (
 )
 
 SHARDS: Final = 256
+# The cells of `database_records` have this shard, which no release scans, and the versions of shard 0.
+RECORDS_SHARD: Final = -1
 # The table `changes` has the marks of so many mutations of each shard, the latest first.
 MARKED_MUTATIONS: Final = 32
 MARK_BYTES: Final = 4
@@ -114,6 +116,12 @@ IN_COLUMNS: Final = (
 # The subqueries hide the row. If the planner underestimated its size, it would sort the whole range.
 FROM_COLUMN: Final = "shard = (select %s::int) and row = (select %b::bytea) and col >= %b"
 FROM_CELL: Final = "shard = %s and (row, col) >= (%b, %b)"
+SCAN_RECORDS: Final = f"""
+select col, version, value from cells
+where shard = {RECORDS_SHARD} and col >= %b and col < %b and row = coalesce(
+    nullif(%b::bytea, ''),
+    (select row from cells where shard = {RECORDS_SHARD} order by version desc limit 1))
+order by col"""
 _GET_CELLS: Final = f"select col, version, value from {IN_COLUMNS}"
 # Servers of release 0.3 write no marks. After such a gap, the earlier ones would have wrong positions.
 _NEXT_VERSION: Final = f"""
@@ -224,7 +232,7 @@ class Session:
             self._has_warning = True
             _log.warn("PostgreSQL: {text}", text=notice.message_primary)
 
-    def mutate(self, mutation: Mutation, *, is_repeated: bool) -> Reply:
+    def mutate(self, mutation: Mutation, *, is_repeated: bool, is_record: bool = False) -> Reply:
         """Execute a mutation. If its outcome is unknown, repeat it with `is_repeated`."""
         if not is_repeated:
             if self._is_aborted:
@@ -234,9 +242,10 @@ class Session:
 
         def execute(connection: Connection) -> Reply:
             self._has_warning = False
-            values = None if is_repeated else _written_values(mutation)
+            values = None if is_repeated or is_record else _written_values(mutation)
             if values is None:
-                reply = self._decide_and_write(connection, mutation, is_repeated=is_repeated)
+                shard = RECORDS_SHARD if is_record else shard_of(mutation.row)
+                reply = self._decide_and_write(connection, mutation, shard, is_repeated=is_repeated)
             else:
                 reply = self._write_values(connection, mutation.row, values)
             if self._has_warning:
@@ -268,13 +277,15 @@ class Session:
         return Ok(version)
 
     def _decide_and_write(
-        self, connection: Connection, mutation: Mutation, *, is_repeated: bool
+        self, connection: Connection, mutation: Mutation, shard: int, *, is_repeated: bool
     ) -> Reply:
-        shard, row = shard_of(mutation.row), mutation.row
+        row = mutation.row
         columns = _columns_to_read(mutation)
         with connection.pipeline() as pipeline:
             begin(connection)
-            locked = connection.execute(_LOCK_SHARD, {"shard": shard, "mark": row_mark(row)})
+            locked = connection.execute(
+                _LOCK_SHARD, {"shard": max(shard, 0), "mark": row_mark(row)}
+            )
             earlier = cells = None
             if is_repeated:
                 earlier = connection.execute(_GET_RESULT, (self._name, self._seq))

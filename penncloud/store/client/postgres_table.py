@@ -31,6 +31,7 @@ from penncloud.store.client.postgres_session import (
     FROM_COLUMN,
     GET,
     IN_COLUMNS,
+    SCAN_RECORDS,
     SHARDS,
     Retry,
     Session,
@@ -40,7 +41,7 @@ from penncloud.store.client.postgres_session import (
     shard_of,
 )
 from penncloud.store.client.reads import ReadMethods
-from penncloud.store.client.replies import expect_page
+from penncloud.store.client.replies import expect_ok, expect_page
 from penncloud.store.client.turns import Turns
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap
 from penncloud.store.table import (
@@ -53,8 +54,12 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.messages import (
     Cells,
+    DeleteCell,
     GetMany,
+    IfVersion,
+    Mutate,
     Mutation,
+    PutCell,
     Reply,
 )
 
@@ -275,6 +280,19 @@ class PostgresTable(ReadMethods, MutationMethods):
         [rows] = await self._read([query], deadline_s)
         return cells_of(rows, limit)
 
+    # -- database_records.RecordCells ------------------------------------------------------------
+
+    async def scan_records(self, key_id: bytes, prefix: bytes, deadline_s: float) -> list[Cell]:
+        [rows] = await self._read([(SCAN_RECORDS, (prefix, prefix + b"\xff", key_id))], deadline_s)
+        return [Cell(col, version, value, len(value)) for col, version, value in rows]
+
+    async def put_record(
+        self, key_id: bytes, name: bytes, version: int, value: bytes, deadline_s: float
+    ) -> None:
+        change = PutCell(name, value) if value else DeleteCell(name)
+        request = Mutate(key_id, (IfVersion(name, version), change))
+        expect_ok(await self._mutate(request, deadline_s, is_record=True))
+
     # -- requests --------------------------------------------------------------------------------
 
     async def _read(self, queries: Sequence[Query], deadline_s: float | None = None) -> list[Rows]:
@@ -287,10 +305,17 @@ class PostgresTable(ReadMethods, MutationMethods):
             lambda session, _: Deferred.fromCoroutine(attempt(session)), deadline_s
         )
 
-    async def _mutate(self, request: Mutation, deadline_s: float | None) -> Reply:
+    async def _mutate(
+        self, request: Mutation, deadline_s: float | None, *, is_record: bool = False
+    ) -> Reply:
         return await self._request(
             lambda session, is_repeated: deferToThreadPool(
-                self._reactor, self._threads, session.mutate, request, is_repeated=is_repeated
+                self._reactor,
+                self._threads,
+                session.mutate,
+                request,
+                is_repeated=is_repeated,
+                is_record=is_record,
             ),
             deadline_s,
         )

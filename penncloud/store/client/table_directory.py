@@ -8,7 +8,7 @@ measured with the reader's clock, because the clocks of the servers can differ.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
 from attrs import define, field
@@ -20,7 +20,9 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import DATA_ROLES, Identity, MailStatus, Worker, new_incarnation
+from penncloud.store.client.database_records import DatabaseRecords, RecordCells, RecordsKey
 from penncloud.store.client.directory import (
+    DEADLINE_S,
     Callback,
     CallbackList,
     ClusterView,
@@ -31,6 +33,7 @@ from penncloud.store.client.directory import (
     ServerRegistration,
 )
 from penncloud.store.client.store_table import StoreTable
+from penncloud.store.coordinator.state import Record
 from penncloud.store.table import DeleteCell, Subscription, Table, scan_all
 
 ROW: Final = b"servers"
@@ -116,13 +119,15 @@ class TableRegistration:
 
 @define
 class TableDirectory:
-    """Implements `ServerDirectory`. It starts and stops the table, too."""
+    """Implements `ServerDirectory`, and with the `key` also `Records`. It starts and stops the table, too."""
 
     log = Logger()
 
     _environment: Environment
     _table: StoreTable
     _machine: str = field(default="", kw_only=True)
+    _key: RecordsKey | None = field(default=None, kw_only=True)
+    _deadline_s: float = field(default=DEADLINE_S, kw_only=True)
     _callbacks: CallbackList = field(factory=CallbackList)
     _nodes: Sequence[NodeInfo] | None = None
     # Version of each server's cell, and when it was read first.
@@ -162,6 +167,17 @@ class TableDirectory:
     async def view(self) -> ClusterView:
         nodes = [msgspec.structs.replace(node, proxy_token="") for node in await self._read()]
         return ClusterView(nodes, [], [])
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        return await self._records.read_records(prefix)
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        await self._records.write_record(name, value, expected_version)
+
+    @property
+    def _records(self) -> DatabaseRecords:
+        cells = cast(RecordCells, self._table)  # Only clouds in PostgreSQL have this directory.
+        return DatabaseRecords(self._environment, cells, self._key, self._deadline_s)
 
     async def set_enabled(self, node_id: str, enabled: bool) -> None:
         roles = {node.id: node.role for node in await self._read()}

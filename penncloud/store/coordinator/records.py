@@ -17,6 +17,7 @@ import msgspec
 
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
 
 PUBLIC: Final = "public/"
 # Attempts of `update_record` while others change the same record.
@@ -52,12 +53,14 @@ class RecordWritten(msgspec.Struct, frozen=True):
     pass
 
 
-class Records(Protocol):
-    """Linearizable access to the records. `CoordinatorClient` and `CoordinatorRecords` implement it."""
-
+class RecordReader(Protocol):
     async def read_records(self, prefix: str) -> dict[str, Record]:
         """Return the records whose name starts with `prefix`, by name."""
         ...
+
+
+class Records(RecordReader, Protocol):
+    """Linearizable access to the records, at the coordinators or in PostgreSQL."""
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
         """Set a record, or delete it if `value` is empty. The version of a missing record is 0.
@@ -67,7 +70,14 @@ class Records(Protocol):
         ...
 
 
-async def read_record(records: Records, name: str) -> Record:
+def check_size(name: str, value: bytes) -> None:
+    """Raises CallFailed."""
+    if len(name) + len(value) > MAX_RECORD_BYTES:
+        text = f"the record {name} would have more than {MAX_RECORD_BYTES} bytes"
+        raise CallFailed("TOO_LARGE", text)
+
+
+async def read_record(records: RecordReader, name: str) -> Record:
     """Return one record. A missing one is empty and has version 0."""
     return (await records.read_records(name)).get(name, Record())
 

@@ -17,9 +17,9 @@ from penncloud.store.coordinator.records import (
     RecordsRead,
     RecordWritten,
     WriteRecord,
+    check_size,
 )
 from penncloud.store.coordinator.state import RECORDS_FORMAT, Record
-from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
 
 WRITERS: Final = ("admin", "coordinator")
 
@@ -47,9 +47,7 @@ class CoordinatorRecords:
     async def write_record(
         self, name: str, value: bytes, expected_version: int, request: str = ""
     ) -> None:
-        if len(name) + len(value) > MAX_RECORD_BYTES:
-            text = f"the record {name} would have more than {MAX_RECORD_BYTES} bytes"
-            raise CallFailed("TOO_LARGE", text)
+        check_size(name, value)
         await self._check_members()
         command = SetRecord(self._environment.now(), name, value, expected_version, request)
         accepted(await self._raft.propose(command))

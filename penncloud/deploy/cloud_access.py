@@ -1,0 +1,99 @@
+"""The records and the view of a cloud with the administrator's rights, on both engines.
+
+Duties share `SupervisingAgent.cloud`. Commands use `open_cloud`, or `cli._cluster.with_cloud_access`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, Protocol
+
+from attrs import evolve
+
+from penncloud.deploy.configuration import read_cluster
+from penncloud.deploy.layout import Layout
+from penncloud.platform.config import Cluster
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
+from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.platform.tls.authority import is_grown
+from penncloud.store.client.connect import connect_directory
+from penncloud.store.client.database_records import KEY_BYTES, RecordsKey
+from penncloud.store.client.directory import DEADLINE_S, ClusterView, CoordinatorClient
+from penncloud.store.coordinator.records import Records
+
+if TYPE_CHECKING:
+    from penncloud.store.client.table_directory import TableDirectory
+
+# It is beside admin.key.
+_KEY_FILE: Final = "records.secret"
+# Nobody subscribes, so there is nothing to renew.
+_RENEW_S: Final = 300.0
+
+
+class CloudAccess(Records, Protocol):
+    """Methods raise CallFailed, and Unavailable in a minority or without the database."""
+
+    async def view(self) -> ClusterView:
+        """With PostgreSQL, frontends can forge all nodes except the agents. Take addresses from those."""
+        ...
+
+
+def connect_cloud(
+    environment: Environment, layout: Layout, cluster: Cluster, deadline_s: float = DEADLINE_S
+) -> CoordinatorClient | TableDirectory:
+    """Return a machine's `CloudAccess`, which the caller starts and stops. Raises ConfigurationError."""
+    credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
+    administrator = evolve(environment, credentials=credentials)
+    if not cluster.store.url:
+        return CoordinatorClient(administrator, cluster, deadline_s, renew_s=_RENEW_S)
+    key = read_records_key(layout.tls)
+    return connect_directory(administrator, cluster, deadline_s=deadline_s, key=key)
+
+
+@asynccontextmanager
+async def open_cloud(
+    environment: Environment, layout: Layout, deadline_s: float = DEADLINE_S
+) -> AsyncIterator[CoordinatorClient | TableDirectory]:
+    """Connect to the cloud of a data directory. Raises ConfigurationError."""
+    cloud = connect_cloud(environment, layout, read_cluster(layout), deadline_s)
+    cloud.start()
+    try:
+        yield cloud
+    finally:
+        await cloud.stop()
+
+
+def read_records_key(tls: Path) -> RecordsKey | None:
+    """Return the key of the records in PostgreSQL, if it is in `tls`. Raises ConfigurationError."""
+    path = tls / _KEY_FILE
+    try:
+        secret = path.read_bytes()
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+    if len(secret) != KEY_BYTES:
+        raise ConfigurationError(f"{path} is damaged: copy it from another machine of the cloud")
+    return RecordsKey(secret)
+
+
+def write_records_key(tls: Path, secret: bytes) -> None:
+    """Raises ConfigurationError."""
+    with suppress(OSError):  # `replace_file` reports it.
+        tls.mkdir(mode=0o700)
+    replace_file(tls / _KEY_FILE, secret, 0o600)
+
+
+def ensure_records_key(environment: Environment, layout: Layout) -> None:
+    """Make the key on the first machine of a cloud in PostgreSQL. Raises ConfigurationError."""
+    if not read_cluster(layout).store.url or read_records_key(layout.tls) is not None:
+        return
+    if is_grown(layout.tls):
+        raise ConfigurationError(
+            f"{layout.tls / _KEY_FILE} is missing: copy it from another machine of the cloud"
+        )
+    write_records_key(layout.tls, environment.entropy(KEY_BYTES))

@@ -1,0 +1,122 @@
+"""The records (`store.coordinator.records`) of a cloud in PostgreSQL.
+
+Frontends have the database's password. So private records are encrypted, and public ones are signed, with a
+key that only the holders of an `admin` certificate have. A record that this key has not written counts as
+missing. Whoever can write the database can still delete a record, or put an earlier value back.
+
+Each key has records of its own. So a new data directory can take a database over whose machines are lost, and
+one that is started there by mistake destroys nothing.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Sequence
+from typing import Final, Protocol
+
+from attrs import field, frozen
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from penncloud.platform.environment import Environment
+from penncloud.rpc.errors import CallFailed
+from penncloud.store.coordinator.records import PUBLIC, check_size
+from penncloud.store.coordinator.state import Record
+from penncloud.store.table import Cell, Conflict
+
+KEY_BYTES: Final = 32
+_NONCE_BYTES: Final = 12
+_SIGNATURE_BYTES: Final = 32
+
+
+class RecordCells(Protocol):
+    """Cells outside the table, which no backup and no raw view has. Methods raise Unavailable."""
+
+    async def scan_records(self, key_id: bytes, prefix: bytes, deadline_s: float) -> Sequence[Cell]:
+        """Read atomically. An empty `key_id` stands for the key that has written last."""
+        ...
+
+    async def put_record(
+        self, key_id: bytes, name: bytes, version: int, value: bytes, deadline_s: float
+    ) -> None:
+        """Set a cell that has this version, or delete it if `value` is empty. Raises Conflict."""
+        ...
+
+
+@frozen
+class RecordsKey:
+    secret: bytes = field(repr=False)
+
+    @property
+    def id(self) -> bytes:
+        return self._derive(b"id")[:8]
+
+    def signature(self, name: bytes, value: bytes) -> bytes:
+        return hmac.digest(self._derive(b"sign " + name), value, "sha256")
+
+    def has_signed(self, name: bytes, value: bytes, signature: bytes) -> bool:
+        return hmac.compare_digest(self.signature(name, value), signature)
+
+    def seal(self, name: bytes, value: bytes, nonce: bytes) -> bytes:
+        if name.startswith(PUBLIC.encode()):
+            return self.signature(name, value) + value
+        return nonce + self._cipher(name).encrypt(nonce, value, None)
+
+    def unseal(self, name: bytes, sealed: bytes) -> bytes:
+        """Return the value, or no bytes unless this key has sealed it under this name."""
+        if name.startswith(PUBLIC.encode()):
+            value = sealed[_SIGNATURE_BYTES:]
+            return value if self.has_signed(name, value, sealed[:_SIGNATURE_BYTES]) else b""
+        try:
+            return self._cipher(name).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], None)
+        except (InvalidTag, ValueError):
+            return b""
+
+    def _cipher(self, name: bytes) -> AESGCM:
+        return AESGCM(self._derive(b"encrypt " + name))
+
+    def _derive(self, purpose: bytes) -> bytes:
+        return hmac.digest(self.secret, purpose, "sha256")
+
+
+@frozen
+class DatabaseRecords:
+    """Implements `Records`. Without the key, it only reads public records, and cannot verify them."""
+
+    _environment: Environment
+    _cells: RecordCells
+    _key: RecordsKey | None
+    _deadline_s: float
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        key = self._key if prefix.startswith(PUBLIC) else self._require_key()
+        key_id = key.id if key else b""
+        records = {}
+        for cell in await self._cells.scan_records(key_id, prefix.encode(), self._deadline_s):
+            if value := key.unseal(cell.col, cell.value) if key else cell.value[_SIGNATURE_BYTES:]:
+                records[cell.col.decode(errors="replace")] = Record(value, cell.version)
+        return records
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        key, col = self._require_key(), name.encode()
+        check_size(name, value)
+        sealed = value and key.seal(col, value, self._environment.entropy(_NONCE_BYTES))
+        version = expected_version or await self._version_of_forgery(key, col)
+        try:
+            await self._cells.put_record(key.id, col, version, sealed, self._deadline_s)
+        except Conflict as error:
+            raise CallFailed("STALE", f"the record {name} was changed meanwhile") from error
+
+    async def _version_of_forgery(self, key: RecordsKey, col: bytes) -> int:
+        """Return the version of a cell that counts as missing, or 0."""
+        cells = await self._cells.scan_records(key.id, col, self._deadline_s)
+        return next((c.version for c in cells if c.col == col and not key.unseal(col, c.value)), 0)
+
+    def _require_key(self) -> RecordsKey:
+        if self._key is None:
+            raise CallFailed(
+                "FORBIDDEN",
+                "with PostgreSQL, this needs --data with the directory of a machine that"
+                " `penncloud up`, `setup` or `join` of this release has started",
+            )
+        return self._key
