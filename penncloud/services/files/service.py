@@ -21,6 +21,7 @@ from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.word_index import WordIndex
 from penncloud.services.files.shares.links import OpenLink, open_link
 from penncloud.services.files.shares.shares import Shares
+from penncloud.services.files.shares.summaries import ShareSummaries
 from penncloud.services.files.tree.aside import delete_old_marks
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.rows import CLEANUP, INDEXING
@@ -44,6 +45,10 @@ class Files:
 
     def tree(self, owner: str) -> Tree[Read]:
         return self.trees.tree(owner)
+
+    @property
+    def share_summaries(self) -> ShareSummaries:
+        return self.trees.memory.summaries
 
     async def open_link(self, token: str) -> OpenLink[Read]:
         """Return what a link leads to. Raises NoSuchLink."""

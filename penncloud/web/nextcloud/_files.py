@@ -235,7 +235,7 @@ class SyncedFiles(DavFiles):
     _is_prepared = False
 
     def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
-        if self.files.trees.memory.summaries.is_kept(self.user):
+        if self.files.share_summaries.is_kept(self.user):
             names -= {_SHARE_TYPES, _SHAREES}
         super().expect_listing(names, has_members=has_members)
 
@@ -284,7 +284,7 @@ class SyncedFiles(DavFiles):
         if resources and (first := resources[0].entry).is_in_team_folder:
             team = await self.home.team_of(first.id if first.is_folder else first.folder)
         tree = self.files.tree(team.group.name if team else self.user)
-        self.recipients = await self.files.trees.memory.summaries.get(tree, _all_recipients)
+        self.recipients = await self.files.share_summaries.get(tree, _all_recipients)
 
     async def _read_restore_id(self) -> None:
         self.restore_id = await get_restore_id(self.cloud.table)
