@@ -92,7 +92,7 @@ class KeptAnswerTests(TeamCase):
         await self.shares.create_link(self.file, expires=self.now + 100)
         self.assertIn("a.txtShared", await self.page("sam"))
         self.assertNotIn("a.txtShared", await self.page("bob"))
-        await self.pass_time()
+        self.now += 100
         self.assertNotIn("a.txtShared", await self.page("sam"))
 
     async def test_rows_follow_a_renamed_folder(self):
