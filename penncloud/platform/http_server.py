@@ -340,6 +340,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self.refuse(b"400 Bad Request")
 
     def _update_silence(self) -> None:
+        if self._busyReceiving:
+            return  # `dataReceived` does it at its end.
         is_sending = self._waitingForTransport or self._is_closing
         is_working = self._successor is None and (self._handlingRequest or self._is_client_paused)
         self.site.connections.set_silent(self, is_sending or not is_working)

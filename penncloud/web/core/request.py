@@ -482,8 +482,7 @@ class WebRequest(ClientRequest):
     def check_origin(self) -> None:
         """Raise WebError if the request was sent by a page of another site."""
         origin = self.getHeader(b"origin")
-        host = self.getHeader(b"host") or b""
-        if origin is not None and not is_same_origin(origin, host):
+        if origin is not None and not is_same_origin(origin, self.getHeader(b"host") or b""):
             raise WebError(403, "This request comes from another site.")
 
     # Checks of the headers
