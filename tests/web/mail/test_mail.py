@@ -763,16 +763,18 @@ class MailTests(MailCase):
     async def test_number_of_reads(self) -> None:
         """An inbox needs session, folders and messages; a message also its body and its thread.
 
-        Conversations also need their order and their totals.
+        Conversations also need their order and their totals. A later request first asks what has changed.
         """
         for day in (3, 1, 2):
             for n in range(30):
                 await self.deliver_only(b"Subject: %d\r\n\r\n" % n, date=day * 86400.0 + n)
         await self.change(self.bob, "/mail/inbox/7", "star", star="7")
-        await self.bob.get("/mail")
+        await self.bob.get("/mail/archive")  # This groups all folders.
         self.assertEqual(await self._count_reads("/mail"), 5)
+        self.assertEqual(await self._count_reads("/mail"), 4)
+        self.assertEqual(await self._count_reads("/mail"), 2)
         await self.bob.post("/mail/inbox/view", {"conversations": ""})
-        self.assertEqual(await self._count_reads("/mail"), 3)
+        self.assertEqual(await self._count_reads("/mail"), 1 + 3)
         self.assertEqual(await self._count_reads("/mail/inbox/7"), 5)
 
     async def test_store_unavailable(self) -> None:
