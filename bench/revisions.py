@@ -26,20 +26,24 @@ class Revision:
 
     def run(self, *arguments: str, timeout_s: float | None = None) -> bytes:
         """Run the interpreter, and return its output. Raises SystemExit if it fails."""
-        done = subprocess.run(
+        with subprocess.Popen(
             [self.python, *arguments],
             # `python -m` looks in the working directory first.
             cwd=self.code,
             env={**os.environ, "PYTHONPATH": str(self.code)},
             stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=timeout_s,
-            check=False,
-        )
-        if done.returncode:
-            output = (done.stdout + done.stderr).decode("utf-8", "replace")
-            raise SystemExit(f"{self.name}: python {' '.join(arguments)} failed:\n{output}")
-        return done.stdout
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        ) as process:
+            try:
+                output, errors = process.communicate(timeout=timeout_s)
+            finally:
+                # Unlike SIGKILL, this lets a benchmark stop the servers that it has started.
+                process.terminate()
+        if process.returncode:
+            text = (output + errors).decode("utf-8", "replace")
+            raise SystemExit(f"{self.name}: python {' '.join(arguments)} failed:\n{text}")
+        return output
 
     def penncloud(
         self, cluster: RunningCluster, arguments: Sequence[str], timeout_s: float = 180
