@@ -62,10 +62,15 @@ class ServerReport:
         """Whether a decision may depend on the difference. Versions and sizes change all the time."""
         if self.mail != other.mail:
             return True
-        return self.replicas is not other.replicas and self._usable() != other._usable()
-
-    def _usable(self) -> dict[int, tuple[bool, int]]:
-        return {n: (self.can_use(n), replica.declined) for n, replica in self.replicas.items()}
+        ours, theirs = self.replicas, other.replicas
+        return ours is not theirs and (
+            ours.keys() != theirs.keys()
+            or any(
+                (self.can_use(n), replica.declined) != (other.can_use(n), theirs[n].declined)
+                for n, replica in ours.items()
+                if replica is not theirs[n]
+            )
+        )
 
     def can_use(self, tablet: int) -> bool:
         """Whether its copy of the tablet may become primary."""

@@ -47,6 +47,9 @@ from penncloud.store.placement.planner import (
 # Intervals of `run`: the first one after a change, and the longest.
 FIRST_INTERVAL_S: Final = 0.1
 LONGEST_INTERVAL_S: Final = 10.0
+# A run visits all tablets. After this time without a change, only their growth can give a balanced cluster
+# work, so it is also the interval from then on.
+QUIET_S: Final = 120.0
 # A new tablet waits this long for live servers that do not create it.
 CREATION_TIMEOUT_S: Final = 10.0
 # Pause before the primary of a tablet is replaced again while it is alive: primaries that decline repeatedly
@@ -86,6 +89,7 @@ class TabletManager:
         self._limits = Limits(copies, role.repair_after_s, role.moves_at_once)
         self._run_call: Any = None
         self._interval_s = FIRST_INTERVAL_S
+        self._changed_at = 0.0
         self._is_stopped = False
         # The term in which this coordinator leads (0: none), and since when.
         self._term = 0
@@ -102,6 +106,7 @@ class TabletManager:
     def run_soon(self) -> None:
         """Run after a change."""
         self._interval_s = FIRST_INTERVAL_S
+        self._changed_at = self._clock.seconds()
         self._schedule(0)
 
     def _schedule(self, delay_s: float) -> None:
@@ -111,9 +116,14 @@ class TabletManager:
 
     def _run(self) -> None:
         self._run_call = None
-        self._schedule(self._interval_s)
+        self._schedule(QUIET_S if self._is_quiet() else self._interval_s)
         self._interval_s = min(2 * self._interval_s, LONGEST_INTERVAL_S)
         self.run()
+
+    def _is_quiet(self) -> bool:
+        failed_assignments = [session.assign_after for session in self._servers.sessions.values()]
+        quiet_s = self._clock.seconds() - max([self._changed_at, *failed_assignments])
+        return quiet_s >= QUIET_S and self.is_balanced()
 
     def _cancel(self) -> None:
         if self._run_call is not None:

@@ -39,6 +39,7 @@ import zstandard
 
 from penncloud.store.lsm.cache import Cached
 from penncloud.store.lsm.errors import StoreDamaged, TableDamaged
+from penncloud.store.lsm.keys import ABOVE_ALL
 from penncloud.store.lsm.memtable import LargeCell, Slot, StoredCell, Tombstone
 
 # A key and its cell, encoded.
@@ -344,7 +345,7 @@ class Block(Cached):
         low = max(index - limit, 0)
         if low < index and self.key(low) < first:
             low = bisect_left(range(self._count), first, low, index, key=self.key)
-        return [(self.key(number), self.slot(number)) for number in range(index - 1, low - 1, -1)]
+        return self.forward(low, ABOVE_ALL, index - low)[::-1]
 
     def fixed_keys(self, value_bytes: int) -> list[bytes]:
         """Return all keys of a block whose values have this size. It is twice as fast as `key`."""

@@ -51,7 +51,7 @@ from penncloud.store.lsm.recovery import Replay
 from penncloud.store.lsm.scrub import Scrubber
 from penncloud.store.lsm.sizes import Estimate, estimate, has_foreign_rows, split_point
 from penncloud.store.lsm.snapshot import Snapshot
-from penncloud.store.lsm.store import Store
+from penncloud.store.lsm.store import Store, read_blob
 from penncloud.store.lsm.tablet import ScannedCell
 from penncloud.store.lsm.tombstones import SEARCH_AFTER, TombstoneRemover, find_gaps
 from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport
@@ -203,6 +203,10 @@ class Engine:
         """
         self._store.tablet(tablet)
         self._flusher.set_meta(tablet, provider)
+
+    def read_meta(self, tablet: int) -> bytes:
+        """Return the owner's data in the latest checkpoint. Raises NoSuchTablet, TableDamaged."""
+        return read_blob(self._store.disk, self._store.tablet(tablet).state.meta)
 
     def checkpoint(self, tablet: int) -> Deferred[None]:
         """Flush a tablet. Fires when the checkpoint is durable. Errors: DiskFull, DiskFailed."""
@@ -366,9 +370,7 @@ class Engine:
             await self._store.wal.sync()
         finally:
             found.voiding = False
-        while found.pending and found.pending[-1].entry.version > version:
-            found.pending.pop()
-        found.durable = found.prepared = min(found.durable, version)
+        found.void(version)
 
     def commit(self, tablet: int, version: int) -> None:
         """Make the entries up to `version` visible to reads.

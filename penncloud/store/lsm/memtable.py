@@ -97,11 +97,15 @@ class Memtable:
         """Apply the effects of committed entries, in order. Written cells are taken out of `gaps`."""
         slots, get, new = self._slots, self.get, self._new_keys
         added_bytes = count = 0
+        row, prefix = None, b""
         for entry in entries:
             version = entry.version
             count += 1
             for effect in entry.effects:
-                key = pack(effect.row, effect.col)
+                if effect.row != row:
+                    row = effect.row
+                    prefix = pack(row, b"")
+                key = prefix + effect.col
                 old = get(key)
                 if type(effect) is PutEffect:
                     value = effect.value
@@ -114,7 +118,11 @@ class Memtable:
                 else:
                     slots[key] = Tombstone(version)
                     self.deleted.append(key)
-                if gaps is not None and type(effect) is not DeleteEffect:
+                if (
+                    gaps is not None
+                    and type(old) is not StoredCell
+                    and type(effect) is not DeleteEffect
+                ):
                     gaps.fill(key)
                 if old is None:
                     new.append(key)

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 from attrs import define, field
 
-from penncloud.store.lsm.entry import Entry, Void, decode, decode_note
+from penncloud.store.lsm.entry import Entry, Note, Void, decode, decode_note
 from penncloud.store.lsm.manifest import TabletState
 from penncloud.store.lsm.tablet import Pending
 from penncloud.store.lsm.wal import Damage
@@ -110,6 +110,10 @@ class Replay:
 
     def __init__(self, tablets: dict[int, TabletState]) -> None:
         self.tails = {tablet: TabletTail(state) for tablet, state in tablets.items()}
+        # Tablets that the last note has confirmed, without a record since. Thousands of notes name each
+        # tablet that is not written, so its `confirmed_at` is only set when it is needed.
+        self._resting: Note = {}
+        self._note_at = -1
 
     def read_record(self, position: int, data: bytes) -> None:
         """Process a record of the log. Raises StoreDamaged, NewerFormat."""
@@ -126,16 +130,22 @@ class Replay:
 
     def read_note(self, position: int, data: bytes) -> None:
         """Process a note in the log. Raises StoreDamaged."""
-        for tablet, (version, entry_epoch) in decode_note(data).items():
+        note, resting = decode_note(data), self._resting
+        for tablet in {tablet for tablet, _ in resting.items() ^ note.items()}:
             tail = self._tail(tablet, position)
-            if tail is not None:
-                tail.check_last(version, entry_epoch, position)
+            if tail is not None and tablet in note:
+                tail.check_last(*note[tablet], position)
+                if tail.confirmed_at == position:
+                    resting[tablet] = note[tablet]
+        self._note_at = position
 
     def _tail(self, tablet: int, position: int) -> TabletTail | None:
         """Return the tail that a record affects.
 
         Return None if the tablet was dropped, has lost entries, or has the record in its checkpoint.
         """
+        if self._resting.pop(tablet, None):
+            self.tails[tablet].confirmed_at = self._note_at
         tail = self.tails.get(tablet)
         if tail is None or position < tail.state.log_position or tail.damaged:
             return None
@@ -143,6 +153,8 @@ class Replay:
 
     def finish(self, damages: Sequence[Damage]) -> None:
         """Mark the tablets that may have lost entries in damaged parts of the log."""
+        for tablet in self._resting:
+            self.tails[tablet].confirmed_at = self._note_at
         for tail in self.tails.values():
             tail.damaged = tail.damaged or tail.missing
             for damage in damages:

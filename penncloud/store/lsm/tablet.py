@@ -78,6 +78,8 @@ class TabletStore:
     # Versions of the last durable entry, and of the last one that was appended.
     durable: int
     prepared: int
+    # Version and epoch of the last durable entry. Each note in the log has those of all tablets.
+    last_durable: tuple[int, int]
     pending: deque[Pending] = field(factory=deque)
     # Memtables that are being flushed, newest first.
     frozen: list[Memtable] = field(factory=list)
@@ -116,6 +118,7 @@ class TabletStore:
             state.entry_epoch,
             durable=version,
             prepared=version,
+            last_durable=(version, state.entry_epoch),
             reported={state.spoiled} if state.spoiled else set(),
         )
 
@@ -170,14 +173,6 @@ class TabletStore:
                 return memtable.log_position
         return self.pending[0].position if self.pending else None
 
-    @property
-    def last_durable(self) -> tuple[int, int]:
-        """Version and epoch of the last durable entry."""
-        if self.pending:
-            last = self.pending[-1].entry
-            return last.version, last.entry_epoch
-        return self.committed, self.committed_epoch
-
     def freeze(self) -> None:
         """Start a new memtable. The old one is not changed any more."""
         if self.active.entries:
@@ -188,6 +183,15 @@ class TabletStore:
         """Add an entry that has become durable."""
         self.pending.append(Pending(entry, position))
         self.durable = entry.version
+        self.last_durable = entry.version, entry.entry_epoch
+
+    def void(self, version: int) -> None:
+        """Remove the uncommitted entries after `version`."""
+        while self.pending and self.pending[-1].entry.version > version:
+            self.pending.pop()
+        self.durable = self.prepared = min(self.durable, version)
+        epoch = self.pending[-1].entry.entry_epoch if self.pending else self.committed_epoch
+        self.last_durable = self.durable, epoch
 
     def commit(self, version: int) -> int:
         """Add the durable entries up to `version` to the memtable. Return by how many bytes it grew."""

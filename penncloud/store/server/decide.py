@@ -78,6 +78,9 @@ def decide(mutation: Mutation, read_cell: ReadCell, version: int) -> Decision:
     row = mutation.row
     if isinstance(mutation, Put):  # faster than `match`
         return Decision(Ok(version), (PutEffect(row, mutation.col, mutation.value),))
+    if isinstance(mutation, Mutate):
+        failure = _check_conditions(mutation.operations, read_cell)
+        return failure or _change(row, mutation.operations, read_cell, version)
     match mutation:
         case CompareAndPut(_, col, expected, value):
             failure = _check_conditions((IfValue(col, expected),), read_cell)
@@ -89,23 +92,19 @@ def decide(mutation: Mutation, read_cell: ReadCell, version: int) -> Decision:
             if read_cell(col)[1] is None:
                 return Decision(Missing(), (), col)
             return Decision(Ok(version), (DeleteEffect(row, col),))
-        case Mutate(_, operations):
-            failure = _check_conditions(operations, read_cell)
-            return failure or _change(row, operations, read_cell, version)
 
 
 def _check_conditions(operations: tuple[SubOperation, ...], read_cell: ReadCell) -> Decision | None:
     """Return the decision if a condition fails, or None."""
     for operation in operations:
-        match operation:
-            case IfVersion(col, expected_version):
-                cell = read_cell(col)
-                if cell[0] != expected_version:
-                    return Decision(Mismatch(*cell), (), col)
-            case IfValue(col, expected):
-                cell = read_cell(col)
-                if cell[1] != expected:
-                    return Decision(Mismatch(*cell), (), col)
+        if type(operation) is IfVersion:
+            cell = read_cell(operation.col)
+            if cell[0] != operation.version:
+                return Decision(Mismatch(*cell), (), operation.col)
+        elif type(operation) is IfValue:
+            cell = read_cell(operation.col)
+            if cell[1] != operation.value:
+                return Decision(Mismatch(*cell), (), operation.col)
     return None
 
 
@@ -118,20 +117,20 @@ def _change(
     numbers: dict[bytes | None, int] = {None: version}
     sums: list[int] = []
     for operation in operations:
-        match operation:
-            case PutCell(col, value):
-                changes[col] = value
-            case DeleteCell(col):
-                changes[col] = None
-            case AddToCell(col):
-                total = _add(operation, changes[col] if col in changes else read_cell(col)[1])
-                if not isinstance(total, int):
-                    return Decision(total, (), col)
-                changes[col] = b"%d" % total
-                numbers[col] = total
-                sums.append(total)
-            case AppendCell(prefix, value, counter):
-                changes[appended_column(prefix, numbers[counter])] = value
+        if type(operation) is PutCell:
+            changes[operation.col] = operation.value
+        elif type(operation) is DeleteCell:
+            changes[operation.col] = None
+        elif type(operation) is AddToCell:
+            col = operation.col
+            total = _add(operation, changes[col] if col in changes else read_cell(col)[1])
+            if not isinstance(total, int):
+                return Decision(total, (), col)
+            changes[col] = b"%d" % total
+            numbers[col] = total
+            sums.append(total)
+        elif type(operation) is AppendCell:
+            changes[appended_column(operation.prefix, numbers[operation.counter])] = operation.value
     effects = [
         DeleteEffect(row, col) if value is None else PutEffect(row, col, value)
         for col, value in changes.items()

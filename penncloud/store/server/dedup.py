@@ -126,6 +126,9 @@ class _Client(msgspec.Struct, gc=False):
             self.stored = _ENCODER.encode(list(self.stored.items()))
         return msgspec.Raw(self.stored)
 
+    def highest_seq(self) -> int:
+        return max([self.last_deleted, *dict(_OUTCOMES_DECODER.decode(self.pack()))])
+
     def delete_oldest(self) -> None:
         seq = next(iter(self.outcomes))
         del self.outcomes[seq]
@@ -208,6 +211,16 @@ class DedupTable:
             _, client = self._clients.popitem(last=False)
             self._count -= len(client.outcomes)
 
+    def pack(self) -> None:
+        """Keep the outcomes in less memory until they are used."""
+        for client in self._clients.values():
+            client.pack()
+
+    def encode_expired(self) -> bytes:
+        """Return a small table without outcomes, which refuses all ids that this one has seen."""
+        highest = [(name, each.highest_seq()) for name, each in self._clients.items()]
+        return _ENCODER.encode(([], [*self._without_outcomes.items(), *highest]))
+
     def encode(self) -> bytes:
         """Return the table for a checkpoint. Equal tables have equal encodings."""
         clients = [(name, each.last_deleted, each.pack()) for name, each in self._clients.items()]
@@ -222,18 +235,17 @@ class DedupTable:
             return
         try:
             clients, without_outcomes = _DECODER.decode(data)
+            for name, last_deleted, outcomes in clients:
+                self._clients[name] = _Client(last_deleted, bytes(outcomes))
+                self._count += len(_ARRAY_DECODER.decode(outcomes))
         except msgspec.DecodeError as error:
             raise CorruptTable(f"invalid table of request ids: {error}") from error
-        for name, last_deleted, outcomes in clients:
-            self._clients[name] = _Client(last_deleted, _ENCODER.encode(outcomes))
-            self._count += len(outcomes)
         self._without_outcomes.update(without_outcomes)
 
 
-_Encoded: TypeAlias = tuple[
-    list[tuple[bytes, int, list[tuple[int, Outcome]]]], list[tuple[bytes, int]]
-]
+_Encoded: TypeAlias = tuple[list[tuple[bytes, int, msgspec.Raw]], list[tuple[bytes, int]]]
 _ENCODER = msgspec.msgpack.Encoder()
 _OUTCOME_DECODER: msgspec.msgpack.Decoder[Outcome] = msgspec.msgpack.Decoder(Outcome)
 _OUTCOMES_DECODER = msgspec.msgpack.Decoder(list[tuple[int, Outcome]])
+_ARRAY_DECODER = msgspec.msgpack.Decoder(list[msgspec.Raw])
 _DECODER = msgspec.msgpack.Decoder(_Encoded)

@@ -89,6 +89,11 @@ class FastPath:
             driver.apply()
         return True
 
+    def needs_ticks(self, driver: ReplicaDriver) -> bool:
+        """Return whether a primary has more to do after `release` than to wait for its own disk."""
+        primary: Any = driver.replica.role
+        return bool(primary.peers) or driver.tablet.is_frozen
+
     def can_wait(self, driver: ReplicaDriver, now: float) -> bool:
         """Return whether a primary needs no round yet to ask for ACKs, or to announce a commit."""
         primary, log = driver.replica.role, driver.replica.log

@@ -1,7 +1,11 @@
-"""Periodic checks of a storage server: disk space, damaged tablets, and sizes."""
+"""Periodic checks of a storage server: disk space, damaged tablets, sizes, and unused memory.
+
+Only tablets that have changed are checked, so the others cost nothing.
+"""
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Final
 
 from twisted.internet.defer import Deferred
@@ -19,6 +23,9 @@ CHECK_INTERVAL_S: Final = 1.0
 MIN_FREE_BYTES: Final = 8 * 1024 * 1024
 # Interval at which the space of deleted data is freed while there is little space.
 RECLAIM_INTERVAL_S: Final = 10.0
+# A tablet frees its memory after so long without a change. That can take milliseconds, so few do it at once.
+REST_AFTER_S: Final = 60.0
+_RESTS_AT_ONCE: Final = 2
 
 
 class Maintenance:
@@ -34,6 +41,9 @@ class Maintenance:
         self._reclaimed_at = float("-inf")
         # Revision of the replicas whose sizes are known.
         self._measured_revision = 0
+        self._damaged: set[int] = set()
+        # The last change of the tablets that do not rest yet, the earliest first.
+        self._changed_at: dict[int, float] = {}
         self._is_retrying = False
         replicas.on_heartbeat = self.run
         context.engine.on_damage(self._on_damage)
@@ -44,8 +54,10 @@ class Maintenance:
             return
         self._checked_at = now
         self._retry_full_replicas()
-        self._replace_damaged_copies()
-        self._measure_tablets()
+        changed = self._replicas.changed_since(self._measured_revision)
+        self._replace_damaged_copies(changed)
+        self._measure_tablets(changed)
+        self._rest_tablets(changed, now)
         self._engine.free_idle_memory()
         self._replicas.log_leading()
         for driver in self._replicas.active:
@@ -91,19 +103,23 @@ class Maintenance:
     # -- damage -------------------------------------------------------------------------------
 
     def _on_damage(self, tablet: int, _reason: str) -> None:
+        self._damaged.add(tablet)
         driver = self._replicas.drivers.get(tablet)
         if driver is not None:
             self._replicas.changed(driver)
 
-    def _replace_damaged_copies(self) -> None:
+    def _replace_damaged_copies(self, changed: list[int]) -> None:
         """Restart replicas with damaged data, so that they get a new copy.
 
         This happens only while another live server is primary. The coordinators prefer members without
         damage. If there is none, the damaged one continues, because most of its data can be read.
         """
-        for driver in list(self._replicas.drivers.values()):
+        due, self._damaged = self._damaged.union(changed), set()
+        for driver in filter(None, map(self._replicas.drivers.get, sorted(due))):
             has_data = not driver.uninitialized and self._engine.has(driver.id)
             reason = self._engine.damage(driver.id) if has_data else ""
+            if reason:
+                self._damaged.add(driver.id)
             # An undamaged checkpoint may be replacing the data just now.
             if not reason or driver.write_queue.is_storing:
                 continue
@@ -116,10 +132,10 @@ class Maintenance:
 
     # -- sizes --------------------------------------------------------------------------------
 
-    def _measure_tablets(self) -> None:
+    def _measure_tablets(self, changed: list[int]) -> None:
         """Estimate the sizes of the tablets that have changed."""
         replicas = self._replicas
-        for tablet in replicas.changed_since(self._measured_revision):
+        for tablet in changed:
             driver = replicas.drivers.get(tablet)
             if driver is None or driver.uninitialized:
                 continue
@@ -132,3 +148,16 @@ class Maintenance:
                 driver.size_bytes = estimate.size_bytes
                 replicas.changed(driver)
         self._measured_revision = replicas.revision
+
+    # -- memory -------------------------------------------------------------------------------
+
+    def _rest_tablets(self, changed: list[int], now: float) -> None:
+        for tablet in changed:
+            self._changed_at.pop(tablet, None)
+            self._changed_at[tablet] = now
+        for tablet, changed_at in list(islice(self._changed_at.items(), _RESTS_AT_ONCE)):
+            if now - changed_at >= REST_AFTER_S:
+                del self._changed_at[tablet]
+                driver = self._replicas.drivers.get(tablet)
+                if driver is not None and not (driver.uninitialized or driver.write_queue.is_busy):
+                    driver.tablet.rest()

@@ -315,9 +315,10 @@ class Replicas:
             first()
             writer = self._log_writer
             while self._scheduled or writer.can_write or (self._held and not writer.is_appending):
-                if not writer.is_appending:
+                if self._held and not writer.is_appending:
                     self._release()
-                self._work_scheduled()
+                if self._scheduled:
+                    self._work_scheduled()
                 writer.write()
             self._context.peers.flush()
         finally:
@@ -325,6 +326,8 @@ class Replicas:
 
     def _release_held(self) -> None:
         """An append has finished. Let the waiting mutations be in the next one."""
+        if not self._held:
+            return
         was_running, self._is_running = self._is_running, True
         try:
             self._release()
@@ -338,10 +341,10 @@ class Replicas:
         for driver in due:
             if self.drivers.get(driver.id) is not driver:
                 continue
-            if driver.is_steady and self._fast_path.release(driver, now):
-                self._active[driver] = None
-            else:
+            if not (driver.is_steady and self._fast_path.release(driver, now)):
                 self._work(driver, now)
+            elif driver not in self._active and self._fast_path.needs_ticks(driver):
+                self._active[driver] = None
         self._schedule_tick()
 
     def _work_scheduled(self) -> None:

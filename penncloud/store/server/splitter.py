@@ -37,7 +37,7 @@ from penncloud.store.server.replicas import Replicas
 CHECK_INTERVAL_S: Final = 0.1
 # Time for the checkpoints of the other members.
 CHECKPOINT_S: Final = 2.0
-CHECK_ALL_INTERVAL_S: Final = 5.0
+RECHECK_INTERVAL_S: Final = 5.0
 # With large values, tablets can have this many times `split_bytes`. The limit allows to balance the
 # servers, and to copy a tablet within minutes.
 VALUE_FACTOR: Final = 200
@@ -63,8 +63,11 @@ class Splitter:
         # Sizes of tablets that could not be split.
         self._indivisible: dict[int, int] = {}
         self._is_compacting = False
-        # Next check of all tablets. Otherwise only those are checked that are not idle.
-        self._check_all_at = 0.0
+        # Tablets are checked while they are not idle, and when they have changed after this revision.
+        self._revision = 0
+        # These are checked again until they need neither a split nor a compaction.
+        self._unfinished: set[int] = set()
+        self._recheck_at = 0.0
         self._loop = Periodic(context.clock, CHECK_INTERVAL_S, self._check)
 
     def start(self, call: Call) -> None:
@@ -77,11 +80,16 @@ class Splitter:
 
     def _check(self) -> None:
         now = self._context.clock.seconds()
-        drivers = self._replicas.active
-        if now >= self._check_all_at:
-            self._check_all_at = now + CHECK_ALL_INTERVAL_S
-            drivers = list(self._replicas.drivers.values())
-            self._compact_shared()
+        replicas = self._replicas
+        due = replicas.changed_since(self._revision)
+        self._revision = replicas.revision
+        self._unfinished.update(due)
+        if now >= self._recheck_at:
+            self._recheck_at = now + RECHECK_INTERVAL_S
+            self._unfinished = set(filter(self._is_unfinished, self._unfinished))
+            due = sorted(self._unfinished)
+            self._compact_shared(due)
+        drivers = [*replicas.active, *filter(None, map(replicas.drivers.get, due))]
         largest: ReplicaDriver | None = None
         for driver in drivers:
             if not driver.tablet.is_serving:
@@ -97,6 +105,10 @@ class Splitter:
         if largest is not None and self._preparing is None:
             self._preparing = largest
             self._run(self._split(largest), largest)
+
+    def _is_unfinished(self, tablet: int) -> bool:
+        driver = self._replicas.drivers.get(tablet)
+        return driver is not None and (self._is_too_large(driver) or self._shares_files(driver))
 
     # -- splits -------------------------------------------------------------------------------
 
@@ -176,16 +188,20 @@ class Splitter:
 
     # -- shared files -------------------------------------------------------------------------
 
-    def _compact_shared(self) -> None:
+    def _shares_files(self, driver: ReplicaDriver) -> bool:
+        engine, tablet = self._engine, driver.id
+        if driver.uninitialized or not engine.has(tablet) or engine.damage(tablet):
+            return False
+        return engine.has_foreign_rows(tablet)
+
+    def _compact_shared(self, tablets: list[int]) -> None:
         """Compact a tablet whose files have rows of other tablets."""
         if self._is_compacting:
             return
         drivers = self._replicas.drivers
         self._indivisible = {t: size for t, size in self._indivisible.items() if t in drivers}
-        for tablet, driver in drivers.items():
-            if driver.uninitialized or not self._engine.has(tablet) or self._engine.damage(tablet):
-                continue
-            if self._engine.has_foreign_rows(tablet):
+        for tablet in tablets:
+            if self._shares_files(drivers[tablet]):
                 self._is_compacting = True
                 self._engine.compact(tablet).addBoth(self._compacted, tablet)
                 return

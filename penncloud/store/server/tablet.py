@@ -23,7 +23,9 @@ from typing import TypeVar
 from attrs import frozen
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
+from twisted.logger import Logger
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import TabletDamaged
 from penncloud.store.placement.tablets import row_hash
@@ -71,6 +73,7 @@ from penncloud.store.wire.messages import (
 )
 
 _R = TypeVar("_R", Get, GetMany, Scan)
+_log = Logger()
 
 
 @frozen
@@ -109,6 +112,10 @@ class Tablet:
         self._schedule = schedule
         self._on_proposal = on_proposal
         self._meta = TabletMeta()
+        # The last entry with a request id since the start, or since a checkpoint was installed.
+        self._recorded_version = 0
+        # While the request ids are only on the disk: the table to use if they cannot be read there.
+        self._expired_ids = b""
         self._uncommitted = UncommittedWrites()
         # Aborted writes, which are answered when all members have removed them.
         self._withdrawn: list[Write] = []
@@ -123,12 +130,32 @@ class Tablet:
     def restore(self, meta: bytes, version: int) -> None:
         """Continue with a checkpoint of the engine, which has `meta` (see `encode`). Raises CorruptTable."""
         self._meta = decode_meta(meta, self.id)
+        self._recorded_version, self._expired_ids = 0, b""
         self.committed = version
         self._context.stamps.clear()  # Its rows have changed without `commit`.
 
     def encode(self) -> bytes:
         """Return the data that checkpoints contain besides the cells."""
+        if self._expired_ids:
+            self._load_request_ids()
         return self._meta.encode()
+
+    def rest(self) -> None:
+        """Pack the request ids until the next mutation, or unload them if the checkpoint has them."""
+        request_ids = self._meta.request_ids
+        request_ids.pack()
+        if len(request_ids) and self._recorded_version <= self.replica.log.checkpoint.version:
+            self._expired_ids = request_ids.encode_expired()
+            request_ids.restore(b"")
+
+    def _load_request_ids(self) -> None:
+        try:
+            stored = decode_meta(self._engine.read_meta(self.id), self.id)
+            self._meta.request_ids = stored.request_ids
+        except PennCloudError as error:
+            _log.error("tablet {id} refuses old request ids: {error}", id=self.id, error=error)
+            self._meta.request_ids.restore(self._expired_ids)
+        self._expired_ids = b""
 
     @property
     def is_serving(self) -> bool:
@@ -237,6 +264,8 @@ class Tablet:
             else:
                 write.waiting.append((respond, write.reply))
             return True
+        if self._expired_ids:
+            self._load_request_ids()
         try:
             outcome = self._meta.request_ids.find(request_id.client, request_id.seq)
         except ExpiredRequestId as error:
@@ -337,11 +366,13 @@ class Tablet:
     def commit(self, version: int) -> None:
         """Apply the entries up to `version`, and answer their clients."""
         entries: list[Entry] = self.replica.log.between(self.committed, version)  # type: ignore[assignment]
-        record = self._meta.request_ids.record
         for entry in entries:
             if entry.client:
-                result = entry.result
-                record(entry.client, entry.seq, decode_outcome(result) if result else entry.version)
+                if self._expired_ids:
+                    self._load_request_ids()
+                outcome = decode_outcome(entry.result) if entry.result else entry.version
+                self._meta.request_ids.record(entry.client, entry.seq, outcome)
+                self._recorded_version = entry.version
             elif entry.result:
                 self._meta.split = split_of(entry) or self._meta.split
                 if entry.result == PREPARE:

@@ -76,6 +76,12 @@ class FastPathTests(ServersTestCase):
         servers.run(2)
         self.assertEqual(+counts, {})
 
+    def test_only_member_needs_no_ticks_after_a_write(self):
+        servers = self.serve(count=1, min_members=1)
+        servers.run(1)
+        self.write(servers, [R])
+        self.assertEqual(servers.node("s1").replicas.active, [])
+
     def test_secondaries_apply_entries_while_writes_continue(self):
         servers = self.serve()
         for _ in range(3 * APPLY_ENTRIES):
