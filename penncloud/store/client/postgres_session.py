@@ -108,10 +108,12 @@ GET: Final = "select version, value from cells where shard = %s and row = %b and
 # these subqueries, it looks up each whole key.
 _KEYS: Final = "(select %s::int as shard, %b::bytea as row, unnest(%b::bytea[]) as col) as wanted"
 _HAS_KEY: Final = "cells.shard = wanted.shard and cells.row = wanted.row and cells.col = wanted.col"
+# If it also knew their number, it would plan each read again, which takes longer than the read.
+_HIDDEN_KEYS: Final = _KEYS.replace("%b::bytea[]", "(select %b::bytea[])")
 # A source for `scan_query`.
 IN_COLUMNS: Final = (
-    f"(select cell.* from {_KEYS}, lateral (select * from cells where {_HAS_KEY} limit 1) as cell)"
-    " as found"
+    f"(select cell.* from {_HIDDEN_KEYS},"
+    f" lateral (select * from cells where {_HAS_KEY} limit 1) as cell) as found"
 )
 # The subqueries hide the row. If the planner underestimated its size, it would sort the whole range.
 FROM_COLUMN: Final = "shard = (select %s::int) and row = (select %b::bytea) and col >= %b"

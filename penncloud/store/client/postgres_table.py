@@ -106,7 +106,7 @@ class PostgresTable(ReadMethods, MutationMethods):
         ]
         self._idle = list(self._sessions)
         self._turns = Turns(self._reactor, CONNECTIONS, "the database")
-        self._stamps = Stamps(self._reactor, self._read)
+        self._stamps = Stamps(self._reactor, self._read_shared)
         self._is_stopped = False
         self._trigger: object = None
         # A dict as an ordered set.
@@ -233,7 +233,7 @@ class PostgresTable(ReadMethods, MutationMethods):
         if not shards:
             return
         try:
-            [rows] = await self._read([(CHANGES, [shards])])
+            [rows] = await self._read_shared([(CHANGES, [shards])])
         except PennCloudError as error:
             _log.warn("cannot check watched rows: {error}", error=str(error))
             return
@@ -295,14 +295,22 @@ class PostgresTable(ReadMethods, MutationMethods):
 
     # -- requests --------------------------------------------------------------------------------
 
-    async def _read(self, queries: Sequence[Query], deadline_s: float | None = None) -> list[Rows]:
+    async def _read_shared(self, queries: Sequence[Query]) -> list[Rows]:
+        """Read for many callers, and so before the requests that wait."""
+        return await self._read(queries, is_urgent=True)
+
+    async def _read(
+        self, queries: Sequence[Query], deadline_s: float | None = None, *, is_urgent: bool = False
+    ) -> list[Rows]:
         async def attempt(session: Session) -> list[Rows]:
             if not session.is_open:
                 await deferToThreadPool(self._reactor, self._threads, session.run, lambda _: None)
             return await session.read(self._reactor, queries)
 
         return await self._request(
-            lambda session, _: Deferred.fromCoroutine(attempt(session)), deadline_s
+            lambda session, _: Deferred.fromCoroutine(attempt(session)),
+            deadline_s,
+            is_urgent=is_urgent,
         )
 
     async def _mutate(
@@ -321,14 +329,18 @@ class PostgresTable(ReadMethods, MutationMethods):
         )
 
     async def _request(
-        self, attempt: Callable[[Session, bool], Deferred[_T]], deadline_s: float | None
+        self,
+        attempt: Callable[[Session, bool], Deferred[_T]],
+        deadline_s: float | None,
+        *,
+        is_urgent: bool = False,
     ) -> _T:
         """Call `attempt(session, is_repeated)` until it succeeds. Raises Unavailable."""
         timeout_s = DEFAULT_DEADLINE_S if deadline_s is None else deadline_s
         deadline = self._reactor.seconds() + timeout_s
         if self._is_stopped:
             raise Unavailable("the client has been stopped")
-        await self._turns.acquire(timeout_s)
+        await self._turns.acquire(timeout_s, is_urgent=is_urgent)
         session = self._idle.pop()
         running: Deferred[_T] | None = None
         try:

@@ -15,6 +15,9 @@ MAX_WAITING: Final = 20_000
 # Fewer can wait for a server that has not answered for `SILENT_S`.
 MAX_WAITING_IF_SILENT: Final = 1000
 SILENT_S: Final = 5.0
+# Requests with at most this time go first. Otherwise a crowd would hold up the reports by which its server
+# stays in the directory, and the load balancers would refuse everybody.
+URGENT_S: Final = 5.0
 
 
 class Turns:
@@ -25,30 +28,27 @@ class Turns:
         self._count = self._free = count
         self._server = server
         self._waiting: OrderedDict[Deferred[None], None] = OrderedDict()
+        self._urgent: OrderedDict[Deferred[None], None] = OrderedDict()
         self._silent_since = 0.0
         self._is_releasing = False
 
-    async def acquire(self, timeout_s: float) -> None:
+    async def acquire(self, timeout_s: float, *, is_urgent: bool = False) -> None:
         """Wait for a turn, which must be released. Raises Unavailable."""
-        if self._free and not self._waiting:
+        queue = self._urgent if is_urgent or timeout_s <= URGENT_S else self._waiting
+        if self._free and not (self._urgent or self._waiting):
             if self._free == self._count:
                 self._silent_since = self._clock.seconds()
             self._free -= 1
             return
         is_silent = self._clock.seconds() - self._silent_since >= SILENT_S
-        if len(self._waiting) >= (MAX_WAITING_IF_SILENT if is_silent else MAX_WAITING):
+        if len(queue) >= (MAX_WAITING_IF_SILENT if is_silent else MAX_WAITING):
             raise Unavailable(f"too many requests are waiting for {self._server}")
         try:
-            await self._enqueue().addTimeout(timeout_s, self._clock)
+            await _enqueue(queue).addTimeout(timeout_s, self._clock)
         except DeferredTimeout:
             raise Unavailable(
                 f"all connections to {self._server} were busy for {timeout_s:g} s"
             ) from None
-
-    def _enqueue(self) -> Deferred[None]:
-        turn: Deferred[None] = Deferred(self._waiting.pop)
-        self._waiting[turn] = None
-        return turn
 
     def answered(self) -> None:
         """Note that the server is alive."""
@@ -60,13 +60,19 @@ class Turns:
         if self._is_releasing:
             return
         self._is_releasing = True
-        while self._free and self._waiting:
+        while self._free and (queue := self._urgent or self._waiting):
             self._free -= 1
-            self._waiting.popitem(last=False)[0].callback(None)
+            queue.popitem(last=False)[0].callback(None)
         self._is_releasing = False
 
     async def close(self) -> None:
         """Wait until all requests have ended. No others get a turn."""
         busy, self._free = self._count - self._free, 0
-        for turn in [self._enqueue() for _ in range(busy)]:
+        for turn in [_enqueue(self._waiting) for _ in range(busy)]:
             await turn
+
+
+def _enqueue(queue: OrderedDict[Deferred[None], None]) -> Deferred[None]:
+    turn: Deferred[None] = Deferred(queue.pop)
+    queue[turn] = None
+    return turn

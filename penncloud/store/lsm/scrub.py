@@ -2,7 +2,7 @@
 
 Each round reads all tables, large values and meta files, at a limited rate. There is a pause before each
 round. A corrupt block or value is reported for every tablet that uses its table. A corrupt meta
-file is replaced by a new checkpoint, because the owner has its data in memory.
+file is replaced by a new checkpoint, with what the owner has in memory.
 """
 
 from __future__ import annotations

@@ -5,6 +5,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.store.client import s3
+from penncloud.store.client.table_directory import REPORT_INTERVAL_S
 from penncloud.store.client.turns import MAX_WAITING, MAX_WAITING_IF_SILENT, SILENT_S, Turns
 from penncloud.store.table import Unavailable
 from tests.processes.postgres import MISSING
@@ -37,6 +38,13 @@ class TurnsTests(SynchronousTestCase):
         self.failureResultOf(self.acquire(), Unavailable)
         self.turns.release()
         self.assertEqual(served, list(range(MAX_WAITING)))
+
+    def test_report_to_the_directory_does_not_wait_for_a_crowd(self):
+        request = self.acquire()
+        report = Deferred.fromCoroutine(self.turns.acquire(REPORT_INTERVAL_S))
+        self.turns.release()
+        self.successResultOf(report)
+        self.assertNoResult(request)
 
     def test_fewer_wait_for_a_silent_server(self):
         self.clock.advance(SILENT_S)
