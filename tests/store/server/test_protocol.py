@@ -594,7 +594,7 @@ class TraceTests(ProtocolTestCase):
 
     def test_errors(self) -> None:
         client = self.connect()
-        self.router.get = raise_disk_error  # type: ignore[method-assign]
+        self.router.get = self.router.read = raise_disk_error  # type: ignore[method-assign]
         client.send(RequestId(b"me", 1), TraceId(b"abc"), Get(ROW, COL))
         client.send(TraceId(b"abc"), Get(ROW, COL))
         (first, second) = client.replies()
@@ -609,7 +609,7 @@ class TraceTests(ProtocolTestCase):
             self.clock.advance(0.6)
             return Missing()
 
-        self.router.get = slow  # type: ignore[method-assign]
+        self.router.get = self.router.read = slow  # type: ignore[method-assign]
         client.send(TraceId(b"abc"), Get(ROW, COL), Get(ROW, COL))
         self.assertEqual(client.replies(), [Missing(), Missing()])
         self.assertEqual(
