@@ -14,6 +14,7 @@ Twisted also calls `callWithLogger` for each event, which creates a logging cont
 uses one context for all events of an iteration and replaces its content.
 
 Twisted wakes up for timers that were cancelled or postponed. This reactor sleeps until one is due.
+Calls without a delay stay out of the heap of timers, where each would be compared with many others.
 
 Twisted's own reactor tests pass with it (see `tests/platform`).
 """
@@ -22,12 +23,16 @@ from __future__ import annotations
 
 import errno
 import sys
+from collections import deque
+from collections.abc import Callable
 from heapq import heappop, heapreplace
 from select import EPOLLIN
 from typing import Any, Final
 
+from twisted.internet.base import DelayedCall
 from twisted.internet.epollreactor import EPollReactor
 from twisted.internet.tcp import Client, Connection, Port, Server
+from twisted.logger import Logger
 from twisted.python import context, log
 
 # Key of `twisted.python.log` in its context.
@@ -37,6 +42,7 @@ _PLAIN: Final = frozenset((Client, Server))
 _SOCKETS: Final = (Connection, Port)
 # Up to this size, data usually fits into the buffer of a socket.
 _SMALL_BYTES: Final = 16 * 1024
+_CALL_FAILURES: Final = Logger().failureHandler("while handling timed call")
 
 
 class PromptReactor(EPollReactor):
@@ -49,7 +55,25 @@ class PromptReactor(EPollReactor):
         self._writing: Any = None
         # The last poll found no event.
         self.is_idle = True
+        self._soon: deque[DelayedCall] = deque()
+        self._due_count = 0
         super().__init__()
+
+    def callLater(
+        self, delay: float, callable: Callable[..., Any], *args: object, **kw: object
+    ) -> DelayedCall:
+        call = super().callLater(delay, callable, *args, **kw)
+        if not delay:
+            self._soon.append(self._newTimedCalls.pop())
+        return call
+
+    def _insertNewDelayedCalls(self) -> None:
+        # Twisted does this before it runs timers. What these add waits until events were handled.
+        self._due_count = len(self._soon)
+        super()._insertNewDelayedCalls()
+
+    def getDelayedCalls(self) -> Any:
+        return [*super().getDelayedCalls(), *(call for call in self._soon if call.active())]
 
     def addWriter(self, writer: Any) -> None:
         # A connecting socket becomes writable when it is connected, so it has to wait for epoll.
@@ -81,13 +105,23 @@ class PromptReactor(EPollReactor):
 
     def runUntilCurrent(self) -> None:
         super().runUntilCurrent()
+        for _ in range(self._due_count):
+            call = self._soon.popleft()
+            if call.cancelled or call.delayed_time > 0:
+                self._newTimedCalls.append(call)
+            else:
+                with _CALL_FAILURES:
+                    call.called = 1
+                    call.func(*call.args, **call.kw)
         if self._pending:
             self._write_pending()
-            if self._justStopped:
-                # Run the shutdown triggers before the main loop waits for events.
-                super().runUntilCurrent()
+        if self._justStopped:
+            # Run the shutdown triggers before the main loop waits for events.
+            super().runUntilCurrent()
 
     def timeout(self) -> float | None:
+        if self._soon:
+            return 0
         self._insertNewDelayedCalls()
         timers = self._pendingTimedCalls
         while timers and (timers[0].cancelled or timers[0].delayed_time > 0):

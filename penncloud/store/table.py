@@ -432,13 +432,13 @@ def check_mutation(row: bytes, operations: Sequence[SubOperation]) -> None:
     """Raise InvalidRequest if the operations exceed a limit."""
     if not 0 < len(operations) <= MAX_MUTATIONS:
         raise InvalidRequest(f"a mutation must have 1 to {MAX_MUTATIONS} operations")
+    check_cell_name(row, b"-")
     total_bytes = 0
     for operation in operations:
         if isinstance(operation, AppendCell):
-            check_cell_name(row, b"-")
             if len(operation.prefix) > MAX_PREFIX_BYTES:
                 raise InvalidRequest(f"a prefix can have at most {MAX_PREFIX_BYTES} bytes")
-        else:
+        elif not 0 < len(operation.col) <= MAX_COL_BYTES:
             check_cell_name(row, operation.col)
         if isinstance(operation, AddToCell) and not (
             abs(operation.amount) <= MAX_COUNTER and abs(operation.maximum) <= MAX_COUNTER

@@ -322,3 +322,19 @@ class PromptReactorTests(SynchronousTestCase):
         for name in ("one", "two"):
             self.assertEqual(sum(system.startswith(name) for system in seen), 3)
         self.assertEqual(len(context.theContextTracker.currentContext().contexts), before)
+
+
+class CallsWithoutDelayTests(SynchronousTestCase):
+    def test_they_behave_like_other_timers(self):
+        reactor, called = PromptReactor(), []
+        self.addCleanup(reactor.waker.connectionLost, None)
+        reactor.callLater(0, reactor.callLater, 0, called.append, "next turn")
+        reactor.callLater(0, called.append, "cancelled").cancel()
+        (postponed := reactor.callLater(0, called.append, "postponed")).reset(3600)
+        reactor.callLater(0, lambda: 1 / 0)
+        reactor.callLater(0, called.append, "now")
+        self.assertEqual((len(reactor.getDelayedCalls()), reactor.timeout()), (4, 0))
+        reactor.runUntilCurrent()
+        self.assertEqual((called, len(self.flushLoggedErrors(ZeroDivisionError))), (["now"], 1))
+        reactor.runUntilCurrent()
+        self.assertEqual((called, reactor.getDelayedCalls()), (["now", "next turn"], [postponed]))
