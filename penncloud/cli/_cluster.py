@@ -14,7 +14,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
 from penncloud.deploy import cluster_file
-from penncloud.deploy.cloud_access import CloudAccess, read_records_key
+from penncloud.deploy.cloud_access import CloudClient, read_records_key
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Cluster, cluster_section, parse_address, read_file
 from penncloud.platform.environment import Environment
@@ -29,7 +29,7 @@ _POLL_S: Final = 0.5
 
 CoordinatorCommand = Callable[[CoordinatorClient, Environment], Awaitable[int]]
 DirectoryCommand = Callable[[ServerDirectory, Environment], Awaitable[int]]
-AccessCommand = Callable[[CloudAccess, Environment], Awaitable[int]]
+AccessCommand = Callable[[CloudClient, Environment], Awaitable[int]]
 TableCommand = Callable[[Table, Environment], Awaitable[int]]
 
 

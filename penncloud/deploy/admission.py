@@ -13,11 +13,18 @@ import msgspec
 from cryptography import x509
 from twisted.internet.task import deferLater
 
+from penncloud.deploy.cloud_access import write_records_key
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.tls import ADMIN, PeerName
-from penncloud.platform.tls.authority import mark_grown, new_key, public_bytes, write_credentials
+from penncloud.platform.tls.authority import (
+    CertificateAuthority,
+    mark_grown,
+    new_key,
+    public_bytes,
+    write_credentials,
+)
 from penncloud.rpc.coordinators import RETRYABLE_CODES
 from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.rpc.guests import NotValidNow, OtherCloud, call_as_guest
@@ -92,6 +99,9 @@ class Admission:
         for (_, key), certificate in zip(keys, admitted.certificates, strict=True):
             name = PeerName.of(x509.load_pem_x509_certificate(certificate))
             write_credentials(tls, name, key, certificate)
+        if admitted.records_key:
+            write_records_key(tls, admitted.records_key)
+            CertificateAuthority(tls / "authority", self._environment.now).adopt(admitted.authority)
         return admitted
 
     async def withdraw(self) -> None:
@@ -118,7 +128,7 @@ class Admission:
         """Raises RpcError if another coordinator, or this one later, may succeed."""
         try:
             result = await call_as_guest(
-                self._environment, address, self._token.pin, message, answer
+                self._environment, address, self._token.pin, message, answer, role=self._token.role
             )
         except CallFailed as error:
             if error.code not in RETRYABLE_CODES | {"NO_AUTHORITY"}:

@@ -14,6 +14,7 @@ from typing import Final, Protocol
 from attrs import evolve, frozen
 from twisted.internet.defer import DeferredLock, gatherResults, maybeDeferred
 from twisted.internet.interfaces import IListeningPort
+from twisted.internet.protocol import Factory
 from twisted.logger import Logger
 
 from penncloud.deploy import cluster_file
@@ -58,6 +59,10 @@ from penncloud.rpc.registration import Identity, Registration
 from penncloud.rpc.server import RpcServerFactory
 from penncloud.services.backups.plan.agent_calls import AGENT_DATA_VERSION
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo
+from penncloud.store.client.table_directory import TableDirectory
+from penncloud.store.coordinator.admission_messages import InvitationList, ListInvitations
+from penncloud.store.coordinator.invitations import Invitations, change_invitations
+from penncloud.store.coordinator.machine_password import MachinePassword
 
 # The roles whose certificates may start and stop servers: the command line and the web frontends' admin
 # console.
@@ -122,14 +127,15 @@ class HostAgent:
         """The TCP port, after `start`."""
         return port_of(self._listening)
 
-    async def start(self) -> None:
-        """Listen and register with the coordinators. Raises ConfigurationError."""
+    async def start(self, guests: Factory | None = None) -> Identity:
+        """Listen and register with the coordinators, if any. Raises ConfigurationError."""
         self._listening = await listen_internal(
             self._environment,
             internal_host(self._host, self._advertise),
             self._port,
             self._rpc,
             CLIENT_ROLES,
+            guests=guests,
         )
         host = self._advertise or self._host
         identity = Identity(
@@ -143,6 +149,7 @@ class HostAgent:
         if self._cluster.coordinators:
             self._registration = Registration(self._environment, self._cluster, identity)
             self._registration.start()
+        return identity
 
     async def stop(self) -> None:
         """Stop listening and unregister. Open connections remain until `close_connections`."""
@@ -268,11 +275,29 @@ class SupervisingAgent:
         self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
         BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
+        self._password = MachinePassword(environment, self._change_invitations)
+        self._database = None
+        if isinstance(self.cloud, TableDirectory):
+            # Other agents need less memory without the code of the coordinators.
+            from penncloud.deploy.database_machine import DatabaseMachine
+
+            self._database = DatabaseMachine(
+                environment,
+                layout,
+                self.cloud,
+                self.calls,
+                on_nodes=self._note_other_machines,
+                on_removal=self._stop_servers,
+            )
+            self._password = self._database.admissions.password
 
     async def start(self) -> None:
-        """Start every server. Raises ConfigurationError if the agent cannot listen."""
-        await self._agent.start()
+        """Start every server. Raises ConfigurationError if the agent cannot listen, or was removed."""
+        database = self._database
+        identity = await self._agent.start(database.admissions.guests if database else None)
         self.cloud.start()
+        if database is not None:
+            await database.start(identity)
         for process in self.processes.values():
             process.start()
         self._plan_protection.start()
@@ -285,17 +310,33 @@ class SupervisingAgent:
         await self._plan_protection.stop()
         await self.directory.stop()
         await self._agent.stop()
+        if self._database is not None:
+            await self._database.stop()
         await self.cloud.stop()
+        await self._stop_servers()
+        self._agent.close_connections()
+
+    async def _stop_servers(self) -> None:
         for group in in_stop_order(self.topology.servers):
             # A server that is being removed may already be missing from `processes`.
             running = [self.processes[one.id] for one in group if one.id in self.processes]
             await gatherResults([process.stop() for process in running])
-        self._agent.close_connections()
 
     def kill(self) -> None:
         """Kill all processes. A `stop` in progress then ends at once."""
         for process in self.processes.values():
             process.kill()
+
+    async def check_password(self, password: str) -> None:
+        """Check the password for adding machines. Raises as `MachinePassword.check`, and Unavailable."""
+        await self._password.check(password)
+
+    async def _change_invitations(self, change: Callable[[Invitations], None]) -> Invitations:
+        # Only the coordinators know whether a rotation of the authority has ended the password.
+        if not (await self.cloud.call(ListInvitations(), InvitationList)).has_password:
+            change(empty := Invitations())
+            return empty
+        return await change_invitations(self.cloud, change)
 
     def _supervise(self, server: Server) -> SupervisedProcess:
         process = SupervisedProcess(
@@ -376,16 +417,22 @@ class SupervisingAgent:
         """Write the servers' files, which they read at their next start. Raises ConfigurationError."""
         write_configuration(self._layout, self.topology, settings)
 
-    def _nodes_changed(self, nodes: Sequence[NodeInfo]) -> None:
-        if not any(node.role == "coordinator" for node in nodes):
-            return  # The coordinator has no group yet.
+    def _note_other_machines(self, nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
+        """Write the servers of the other machines to cluster.json, and return them."""
         # Servers without a machine are configured by hand, or run an earlier release.
         others = [node for node in nodes if node.machine not in ("", self.topology.machine)]
         others.sort(key=lambda node: (len(node.id), node.id))
-        was_alone = not self._others
         self._others = [
             ServerEntry(node.id, node.host, node.port, None, node.metrics_port) for node in others
         ]
+        self._write_cluster_file()
+        return others
+
+    def _nodes_changed(self, nodes: Sequence[NodeInfo]) -> None:
+        if not any(node.role == "coordinator" for node in nodes):
+            return  # The coordinator has no group yet.
+        was_alone = not self._others
+        others = self._note_other_machines(nodes)
         addresses = tuple(
             address_text(node.host, node.port) for node in others if node.role == "coordinator"
         )
@@ -398,7 +445,6 @@ class SupervisingAgent:
                 self.log.error("{error}", error=str(error))
             else:
                 self.topology = topology
-        self._write_cluster_file()
         if was_alone and others and self.topology.single:
             # The coordinator of a single process starts with slow heartbeats if there is no other machine.
             for server in self.topology.of("coordinator"):

@@ -15,6 +15,7 @@ from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
+from penncloud.deploy.cloud_access import read_records_key
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.deploy.topology import ROLES
@@ -23,6 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.plain_files import as_owner_of, replace_file
 from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.platform.tls.authority import is_grown
 from penncloud.services.backups.plan.agent_calls import AGENT_DATA_VERSION
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.permission import NotConfirmed, Permission
@@ -32,6 +34,7 @@ from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.common import Common
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.coordinator.records import Records, read_record, update_record
 from penncloud.store.coordinator.state import Record
 
 RETRY_S: Final = 30.0
@@ -84,7 +87,8 @@ class BackupHost:
         """`environment` has an administrator's certificate."""
         if self.cluster.store.url or not self.cluster.coordinators:
             have_all = partial(self._have_all_machines, environment, plans)
-            yield Confirmations(plans, _FileRecords(self._directory), have_all)
+            async with self._database_records(environment) as records:
+                yield Confirmations(plans, records, have_all)
             return
         coordinators = CoordinatorClient(environment, self.cluster)
 
@@ -98,12 +102,27 @@ class BackupHost:
         finally:
             await coordinators.stop()
 
+    @asynccontextmanager
+    async def _database_records(self, environment: Environment) -> AsyncIterator[Records]:
+        files = _FileRecords(self._directory)
+        tls = self.layout.tls if self.layout is not None else self.cluster.tls_dir
+        key = read_records_key(Path(tls)) if tls and self.cluster.store.url else None
+        if key is None:
+            yield files
+            return
+        shared = connect_directory(environment, self.cluster, key=key)
+        shared.start()
+        try:
+            yield _MirroredRecords(shared, files, b"null" if is_grown(Path(tls)) else b"")
+        finally:
+            await shared.stop()
+
     async def _have_all_machines(
         self, environment: Environment, plans: BackupPlans, confirmed: StoredPlan
     ) -> bool:
         """Return whether each machine with an agent has the secrets in its own file, as this one does."""
         if self.layout is not None:
-            return True  # With PostgreSQL, a cloud of `up` has one machine.
+            return True  # Machines that have joined share the record.
         if not (self.config and self.cluster.store.url):
             return False
         sections = read_file(self.config)
@@ -128,7 +147,7 @@ class BackupHost:
 
 @frozen
 class _FileRecords:
-    """Stands for the `Records` in a cloud without coordinators. It takes whole names, and has no versions."""
+    """Stands for the `Records` on a host without their key. It takes whole names, and has no versions."""
 
     directory: Path
 
@@ -147,6 +166,31 @@ class _FileRecords:
                 replace_file(self.directory / f"{name}.json", value, 0o600)
         except OSError as error:
             raise ConfigurationError(f"{self.directory}: {error.strerror}") from error
+
+
+@frozen
+class _MirroredRecords:
+    """Records in PostgreSQL with a copy in this machine's files, where 0.4 has them. It takes whole names.
+
+    Without a record, any plan counts as confirmed, and a frontend can delete records. So the copy replaces a
+    missing one, or else `default` does.
+    """
+
+    shared: Records
+    files: _FileRecords
+    default: bytes
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        copy = (await read_record(self.files, prefix)).value
+        value = await update_record(self.shared, prefix, lambda old: old or copy or self.default)
+        if value != copy:
+            await self.files.write_record(prefix, value, 0)
+        record = await read_record(self.shared, prefix)
+        return {prefix: record if record.value else Record(value)}
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        await self.shared.write_record(name, value, expected_version)
+        await self.files.write_record(name, value, 0)
 
 
 class PlanProtection:

@@ -1,7 +1,8 @@
 """The certificates of a machine that `penncloud up` or `penncloud join` has set up, and their renewal.
 
-A machine with a coordinator has the authority, and signs for itself. Any other machine proves who it is with
-its administrator's certificate, and the coordinators sign the public keys of its servers.
+A machine with a coordinator has the authority, and signs for itself. So does each machine of a cloud in
+PostgreSQL. Any other machine proves who it is with its administrator's certificate, and the coordinators sign
+the public keys of its servers.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.deploy.cluster_file import ClientCertificate
+from penncloud.deploy.configuration import read_cluster
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Topology
 from penncloud.platform.addresses import is_loopback
@@ -74,7 +76,11 @@ async def ensure_certificates(environment: Environment, layout: Layout, topology
     authority = CertificateAuthority(layout.authority, environment.now)
     if not is_grown(layout.tls) and topology.is_alone and not authority.exists:
         authority.init()
-    if is_grown(layout.tls) and not topology.of("coordinator"):
+    if (
+        is_grown(layout.tls)
+        and not topology.of("coordinator")
+        and not read_cluster(layout).store.url
+    ):
         forget_authority(layout)
     if authority.exists:
         authority.extend_roots()
@@ -95,7 +101,7 @@ async def renew_certificates(
     A machine that learns that it was removed from the cloud deletes the authority.
     """
     count = await ensure_certificates(environment, layout, topology)
-    if not topology.tls or not is_grown(layout.tls):
+    if not topology.tls or not is_grown(layout.tls) or read_cluster(layout).store.url:
         return count
     hosts, now = certificate_hosts(topology), environment.now()
     signs_itself = CertificateAuthority(layout.authority, environment.now).exists

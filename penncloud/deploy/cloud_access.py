@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol, TypeAlias
 
 from attrs import evolve
 
@@ -23,10 +23,11 @@ from penncloud.platform.tls.authority import is_grown
 from penncloud.store.client.connect import connect_directory
 from penncloud.store.client.database_records import KEY_BYTES, RecordsKey
 from penncloud.store.client.directory import DEADLINE_S, ClusterView, CoordinatorClient
+from penncloud.store.client.table_directory import TableDirectory
 from penncloud.store.coordinator.records import Records
 
-if TYPE_CHECKING:
-    from penncloud.store.client.table_directory import TableDirectory
+# The implementations of `CloudAccess`, which also are a `ServerDirectory`.
+CloudClient: TypeAlias = CoordinatorClient | TableDirectory
 
 # It is beside admin.key.
 _KEY_FILE: Final = "records.secret"
@@ -44,7 +45,7 @@ class CloudAccess(Records, Protocol):
 
 def connect_cloud(
     environment: Environment, layout: Layout, cluster: Cluster, deadline_s: float = DEADLINE_S
-) -> CoordinatorClient | TableDirectory:
+) -> CloudClient:
     """Return a machine's `CloudAccess`, which the caller starts and stops. Raises ConfigurationError."""
     credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
     administrator = evolve(environment, credentials=credentials)
@@ -57,7 +58,7 @@ def connect_cloud(
 @asynccontextmanager
 async def open_cloud(
     environment: Environment, layout: Layout, deadline_s: float = DEADLINE_S
-) -> AsyncIterator[CoordinatorClient | TableDirectory]:
+) -> AsyncIterator[CloudClient]:
     """Connect to the cloud of a data directory. Raises ConfigurationError."""
     cloud = connect_cloud(environment, layout, read_cluster(layout), deadline_s)
     cloud.start()

@@ -20,6 +20,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.deploy import cloud_configuration as shared
+from penncloud.deploy import cluster_file
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.cloud_configuration import CloudConfiguration, Values
 from penncloud.deploy.configuration import Document, read_cluster
@@ -87,7 +88,7 @@ class ConfigurationDuty:
         Returns the names of the keys that other machines get. Raises ConfigurationError if the cloud has
         removed this machine.
         """
-        if self._is_stopped or not self._agent.topology.coordinators:
+        if self._is_stopped:
             return []
         names: list[str] = []
         try:
@@ -97,7 +98,8 @@ class ConfigurationDuty:
             if isinstance(error, CallFailed) and error.code == "REMOVED":
                 raise ConfigurationError(error.text) from error
         self._running = Deferred.fromCoroutine(self._run())
-        return [] if self._agent.topology.is_alone else names
+        has_others = not self._agent.topology.is_alone or cluster_file.other_servers(self._layout)
+        return names if has_others else []
 
     async def _run(self) -> None:
         with suppress(CancelledError):
@@ -121,7 +123,19 @@ class ConfigurationDuty:
         await deferLater(self._clock, seconds)
 
     async def _read(self) -> CloudConfiguration:
-        return shared.decode((await read_record(self._cloud, shared.RECORD)).value)
+        data = (await read_record(self._cloud, shared.RECORD)).value
+        if not data:
+            # Whoever deletes the record from PostgreSQL must not reset all keys to their defaults.
+            report = decode_report((await read_record(self._cloud, reports.RECORD)).value)
+            own = replace(
+                shared.read_local(self._layout),
+                values=shared.agreed_values(self._layout) or {},
+                revision=max(report.revision, self._revision) + 1,
+            )
+            data = await update_record(
+                self._cloud, shared.RECORD, lambda old: old or shared.encode(own)
+            )
+        return shared.decode(data)
 
     async def _check(self) -> bool:
         """Return whether another machine has to finish first."""
@@ -188,6 +202,8 @@ class ConfigurationDuty:
         """Return whether a server runs here for each key. Else a start proves nothing."""
         processes = self._agent.processes
         roles = {each.rpartition("-")[0] for each in processes if processes[each].state != "down"}
+        if not self._agent.topology.coordinators:
+            roles |= {"coordinator", "storage"}  # With PostgreSQL, their keys have no effect.
         return bool(proposed) and all(
             name.partition(".")[0] in ("cluster", *roles) for name in proposed
         )
@@ -214,7 +230,7 @@ class ConfigurationDuty:
         refusal = await self._try(wanted, configuration.paths)
 
         def decide(data: bytes) -> bytes:
-            present = shared.decode(data)
+            present = shared.decode(data) if data else configuration
             present = replace(present, revision=present.revision + 1)
             if refusal:
                 text = f"{self._machine}: {refusal}"

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from attrs import evolve, frozen
+from msgspec.structs import asdict
 from twisted.internet.defer import Deferred, gatherResults, maybeDeferred
 from twisted.internet.protocol import Factory, Protocol
 from twisted.internet.task import deferLater
@@ -20,6 +21,7 @@ from twisted.internet.task import deferLater
 from penncloud.deploy import cloud_configuration
 from penncloud.deploy.admission import Admission, AdmissionFailed, Checked, Token
 from penncloud.deploy.certificates import certificate_hosts
+from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.configuration import Setting, write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.machine_removal import (
@@ -40,14 +42,15 @@ from penncloud.deploy.topology import (
     plan_topology,
 )
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.config import parse_address
+from penncloud.platform.config import Cluster, parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import listen
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, can_connect
-from penncloud.store.client.directory import CoordinatorClient, NodeInfo
+from penncloud.store.client.connect import check_store, connect_directory
+from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator.machines import by_machine
 
 _PROBE_TIMEOUT_S: Final = 3.0
@@ -62,7 +65,7 @@ _HARMLESS_FILES: Final = ("LOCK", "lost+found", "JOINING.new")
 
 @frozen
 class Plan:
-    """The servers of a new machine, and `settings` for its further ports."""
+    """The servers of a new machine, and `settings` for its further ports and the store."""
 
     topology: Topology
     settings: Sequence[Setting]
@@ -135,6 +138,7 @@ class Joining:
         plan = plan_machine(options, checked, is_port_free)
         await self._check_outgoing(checked.nodes)
         await self._check_incoming(plan.topology)
+        await self._check_store(checked)
         return plan
 
     async def admit(self, plan: Plan) -> Topology:
@@ -179,6 +183,30 @@ class Joining:
             )
         return checked
 
+    async def _check_store(self, checked: Checked) -> None:
+        cluster = Cluster(store=checked.store)
+        try:
+            await check_store(self._environment, cluster)
+        except ConfigurationError as error:
+            raise AdmissionFailed(
+                f"this machine cannot use the cloud's database or bucket ({error}). It needs the same"
+                " access as the others, such as their file with the password. Then try again with the"
+                " same token"
+            ) from error
+        if not cluster.store.url:
+            return
+        directory = connect_directory(self._environment, cluster)
+        directory.start()
+        try:
+            found = {(node.id, node.incarnation) for node in (await directory.view()).nodes}
+        finally:
+            await directory.stop()
+        if found.isdisjoint((node.id, node.incarnation) for node in checked.nodes):
+            raise AdmissionFailed(
+                "the cloud's store.url leads to another database on this machine: start the cloud with"
+                " `penncloud up --set store.url=URL` and hosts that all machines reach"
+            )
+
     async def _reach(self, addresses: Sequence[tuple[str, int]]) -> list[bool]:
         reactor = self._environment.reactor
         probes = [can_connect(reactor, *address, _PROBE_TIMEOUT_S) for address in addresses]
@@ -206,8 +234,9 @@ class Joining:
             )
 
     async def _check_incoming(self, topology: Topology) -> None:
-        # The cloud may give this machine a coordinator later.
-        complete, _ = add_server(topology, "coordinator", is_port_free)
+        complete = topology
+        if topology.of("storage"):  # The cloud may give this machine a coordinator later.
+            complete, _ = add_server(topology, "coordinator", is_port_free)
         ports = [topology.agent_port]
         for each in complete.servers:
             ports += _internal_ports(each.role, each.port, each.proxy_port, each.metrics_port)
@@ -232,7 +261,7 @@ class Joining:
             yield
 
 
-async def forget_stopped_machine(clock: Any, coordinators: CoordinatorClient, machine: str) -> None:
+async def forget_stopped_machine(clock: Any, coordinators: CloudClient, machine: str) -> None:
     """Remove a machine whose start has failed from the cloud's lists. Raises PennCloudError."""
     deadline = clock.seconds() + _STOP_WAIT_S
     view = await coordinators.view()
@@ -274,6 +303,7 @@ def plan_machine(options: Options, cloud: Checked, is_free: IsFree) -> Plan:
     }
     single = _has_single_processes(cloud.nodes) if options.single is None else options.single
     options = evolve(options, host=host, advertise=advertise, single=single, **inherited)
+    options = evolve(options, external_store=bool(cloud.store.url))
     # The coordinators choose the number later.
     topology = plan_topology(options, evolve(NEW_CLUSTER, number=2), is_free)
     further = {key: port for key, port in ports.items() if key not in PORT_OPTIONS}
@@ -286,7 +316,8 @@ def plan_machine(options: Options, cloud: Checked, is_free: IsFree) -> Plan:
     settings = [
         Setting(key.partition(".")[0], key.partition(".")[2], further[key]) for key in further
     ]
-    return Plan(topology, settings)
+    store = [Setting("store", key, value) for key, value in asdict(cloud.store).items() if value]
+    return Plan(topology, [*settings, *store])
 
 
 def _addresses(options: Options, cloud: Checked, is_free: IsFree) -> tuple[str, str]:

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import replace_file
@@ -36,19 +37,22 @@ def tablets_only_on(view: ClusterView, machine: str) -> int:
 
 
 def storing_machines(view: ClusterView) -> set[str]:
-    """Return the machines, or hosts, that can take tablets now."""
+    """Return the machines, or hosts, that can take tablets now. With PostgreSQL, all that run."""
+    role = "storage" if view.coordinators else "agent"
     return {
         node.machine or node.host
         for node in view.nodes
-        if node.role == "storage" and node.state != "dead" and not node.draining
+        if node.role == role and node.state != "dead" and not node.draining
     }
 
 
-def survival_with(machines: int, copies: int) -> str:
+def survival_with(machines: int, view: ClusterView) -> str:
     """Say what a cloud of this many running machines survives once its data has spread."""
     if machines == 1:
         return "the cloud runs on one machine and does not survive its loss"
-    if copies == 1:
+    if not view.coordinators:
+        return f"the cloud has {machines} machines, and needs one of them and PostgreSQL"
+    if view.copies == 1:
         return "the cloud survives the loss of no machine, because replication_factor is 1"
     if machines == 2:
         return (
@@ -59,14 +63,16 @@ def survival_with(machines: int, copies: int) -> str:
 
 
 async def forget_servers(
-    coordinators: CoordinatorClient, nodes: Iterable[NodeInfo], *, with_tablets: bool
+    coordinators: CloudClient, nodes: Iterable[NodeInfo], *, with_tablets: bool
 ) -> None:
     """Remove stopped servers. It can be repeated. Raises CallFailed, Unavailable.
 
     The agent is the last, so that the machine stays listed until all others are gone.
     """
     for node in sorted(nodes, key=lambda node: (node.role == "agent", node.role != "coordinator")):
-        if node.role == "coordinator":
+        if not isinstance(coordinators, CoordinatorClient):
+            await _unless_gone(coordinators.remove_server(node.id))
+        elif node.role == "coordinator":
             await _unless_gone(coordinators.remove_coordinator(node.id))
         else:
             await _unless_gone(coordinators.remove_server(node.id, with_tablets))

@@ -49,16 +49,20 @@ async def rotate_everywhere(
 async def _spread(environment: Environment, directory: ServerDirectory) -> None:
     assert environment.credentials is not None
     own = machine_number(environment.credentials.name.id)
-    nodes = (await directory.view()).nodes
-    coordinators = [node for node in nodes if node.role == "coordinator"]
+    view = await directory.view()
+    nodes = view.nodes
     agents = [node for node in nodes if node.role == "agent"]
-    for node in (*agents, *coordinators):
+    # With PostgreSQL, the agents keep the authority.
+    keepers = (
+        [node for node in nodes if node.role == "coordinator"] if view.coordinators else agents
+    )
+    for node in (*agents, *keepers):
         if node.state == "dead":
             raise PennCloudError(f"{node.id} does not run. {_ADVICE}")
-    source = next((node.id for node in coordinators if machine_number(node.id) == own), "")
+    source = next((node.id for node in keepers if machine_number(node.id) == own), "")
     if not source:
         raise PennCloudError("this machine has no coordinator: run the command on one that has")
-    for node in coordinators:
+    for node in keepers:
         if machine_number(node.id) != own:
             await _call(environment, node, RefreshAuthority(source), Done)
     for node in agents:

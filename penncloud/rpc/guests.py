@@ -3,6 +3,7 @@
 A guest connects to a coordinator's usual port with TLS 1.3, and asks for `GUEST_PROTOCOL`. It knows the hash
 of the cloud's root. It sends nothing secret until it has verified that this root has signed the certificate
 of the coordinator. Anybody can connect in this way, so connections are few, short and small.
+With PostgreSQL, agents take the place of the coordinators.
 """
 
 from __future__ import annotations
@@ -115,9 +116,15 @@ class GuestTls:
 
 
 async def call_as_guest(
-    environment: Environment, address: str, pin: bytes, message: msgspec.Struct, answer: type[_T]
+    environment: Environment,
+    address: str,
+    pin: bytes,
+    message: msgspec.Struct,
+    answer: type[_T],
+    *,
+    role: str = "coordinator",
 ) -> _T:
-    """Make one call to the coordinator at host:port, whose root has the hash `pin`.
+    """Make one call to the server of `role` at host:port, whose root has the hash `pin`.
 
     Raises OtherCloud, NotValidNow, and the errors of `RpcProtocol.call`.
     """
@@ -127,9 +134,7 @@ async def call_as_guest(
 
     def on_close(connection: RpcProtocol, _: Failure) -> None:
         if not connection.was_open:
-            greeted.errback(
-                Disconnected("what answers there is no coordinator that admits machines")
-            )
+            greeted.errback(Disconnected(f"what answers there is no {role} that admits machines"))
         closed.callback(None)
 
     hooks = Hooks(lambda _: greeted.callback(None), on_close)
@@ -145,7 +150,7 @@ async def call_as_guest(
     try:
         await greeted
         chain = [one.to_cryptography() for one in transport.getHandle().get_peer_cert_chain() or ()]
-        _verify(chain, pin, environment.now())
+        _verify(chain, pin, role, environment.now())
         return await connection.call(message, answer, MAX_GUEST_S / 2)
     finally:
         if not closed.called:
@@ -153,16 +158,16 @@ async def call_as_guest(
         await closed
 
 
-def _verify(chain: list[x509.Certificate], pin: bytes, now: float) -> None:
-    """Check that the first certificate is a coordinator's, and that the root with this pin has signed it."""
+def _verify(chain: list[x509.Certificate], pin: bytes, role: str, now: float) -> None:
+    """Check that the first certificate has this role, and that the root with this pin has signed it."""
     try:
         own, *others = chain
         own.verify_directly_issued_by(next(one for one in others if pin_of(one) == pin))
-        is_coordinator = PeerName.of(own).role == "coordinator"
+        has_role = PeerName.of(own).role == role
     except (StopIteration, ValueError, TypeError, InvalidSignature, InvalidName):
-        is_coordinator = False
-    if not is_coordinator:
-        raise OtherCloud("it is not a coordinator of the cloud that has made the token")
+        has_role = False
+    if not has_role:
+        raise OtherCloud(f"it is no {role} of the cloud that has made the token")
     start, end = own.not_valid_before_utc, own.not_valid_after_utc
     if not start.timestamp() <= now <= end.timestamp():
         raise NotValidNow(f"valid from {start:%Y-%m-%d %H:%M} to {end:%Y-%m-%d %H:%M} UTC")

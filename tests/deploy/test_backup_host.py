@@ -1,12 +1,15 @@
-"""The keys of backups in a cloud with PostgreSQL whose machines are configured by hand."""
+"""The keys of backups in a cloud with PostgreSQL."""
 
 from pathlib import Path
 
 import msgspec
+import psycopg
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
 from penncloud.deploy.backup_host import BackupHost
+from penncloud.deploy.cloud_access import write_records_key
+from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Cluster, Store
 from penncloud.platform.process import real_environment
 from penncloud.services.cloud import Cloud
@@ -46,6 +49,21 @@ class SeveralMachinesTests(TestCase):
     async def permission(self, host):
         async with host.confirmations(self.environment, self.plans) as confirmations:
             return await confirmations.permission()
+
+    async def test_a_plan_from_a_file_reaches_other_machines_and_outlasts_its_record(self):
+        cluster = self.hosts[0].cluster
+        first, second = hosts = [BackupHost(cluster, Layout.at(self.mktemp())) for _ in range(2)]
+        first.layout.create()
+        async with first.confirmations(self.environment, self.plans) as kept:
+            await self.plans.set("root", BUCKET, key=KEY, credentials=ACCESS, confirm=kept.confirm)
+        for host in hosts:
+            host.layout.create()
+            write_records_key(host.layout.tls, bytes(32))
+            self.assertEqual((await self.permission(host)).key(), KEY)
+        await self.plans.set("frontend", OTHER_PREFIX, key=OTHER_KEY, credentials=ACCESS)
+        with psycopg.connect(cluster.store.url) as connection:
+            self.assertEqual(connection.execute("delete from cells where shard < 0").rowcount, 1)
+        self.assertFalse((await self.permission(second)).is_target_confirmed)
 
     async def test_the_keys_leave_the_database_when_every_machine_has_them(self):
         for plan, key in ((BUCKET, KEY), (OTHER_PREFIX, OTHER_KEY)):

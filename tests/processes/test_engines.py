@@ -43,7 +43,7 @@ class PostgresTests(SynchronousTestCase):
         cluster.start()
         wait_until(lambda: cluster.state("lb-1") == "live", "lb-1 is not live", PATIENCE_S)
         roles = sorted(node["role"] for node in cluster.status["nodes"])
-        self.assertEqual(roles, ["http", "http", "imap", "lb", "smtp"])
+        self.assertEqual(roles, ["agent", "http", "http", "imap", "lb", "smtp"])
         cluster.penncloud("doctor")
         cluster.penncloud("node", "stop", "http-2")
         self.assertEqual(cluster.state("http-2"), "dead")

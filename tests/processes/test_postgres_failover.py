@@ -13,6 +13,7 @@ from twisted.internet.defer import Deferred, gatherResults
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
+from penncloud.deploy.configuration import current_value
 from penncloud.platform.process import real_environment
 from penncloud.store.client.postgres_table import PostgresTable
 from tests.disasters import disaster
@@ -22,6 +23,8 @@ from tests.harness.torture.client import TimedHistory
 from tests.processes import user
 from tests.processes.cluster import RunningCluster
 from tests.processes.patroni import MISSING, PatroniCluster
+from tests.processes.test_upgrade_cluster import retry
+from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
 # Patroni replaces a dead leader after 20 s.
@@ -59,15 +62,18 @@ class FailoverTests(TestCase):
     timeout = 600
 
     @disaster
-    async def test_leader_is_killed(self) -> None:
+    async def test_the_leader_and_one_of_two_machines_are_killed(self) -> None:
         """Nothing that was confirmed is lost, and service returns in less than a minute."""
         environment = real_environment(reactor)
         in_thread = environment.run_in_thread
         postgres = await in_thread(PatroniCluster)
         self.addCleanup(postgres.stop)
-        cluster = RunningCluster(self.mktemp(), [f"--set=store.url={postgres.url}"])
+        first = RunningCluster(self.mktemp(), ["--single", f"--set=store.url={postgres.url}"])
+        self.addCleanup(first.kill_all)
+        await in_thread(first.start)
+        cluster = RunningCluster(self.mktemp())
         self.addCleanup(cluster.kill_all)
-        await in_thread(cluster.start)
+        await in_thread(cluster.join, await in_thread(first.invite), "--no-single")
         alice = user.User(cluster.url, "alice", timeout_s=60)
         await in_thread(alice.sign_up, PASSWORD)
 
@@ -89,6 +95,7 @@ class FailoverTests(TestCase):
         await self.sleep(5)
         killed = await in_thread(postgres.kill_leader)
         killed_at = time.monotonic()
+        await in_thread(first.kill_all)
         await in_thread(postgres.wait_for_successor, killed)
         await table.put(b"after", b"failover", b"", deadline_s=OUTAGE_S)
         outage_s = time.monotonic() - killed_at
@@ -99,6 +106,21 @@ class FailoverTests(TestCase):
 
         await self.check_workloads(environment, table, checked)
         await in_thread(self.check_services, alice, writers)
+        await in_thread(self.check_machines, first, cluster)
+
+    def check_machines(self, first: RunningCluster, second: RunningCluster) -> None:
+        """The survivor changes the settings, and the other machine can do without it after its return."""
+        output = second.penncloud("settings", "--set=smtp.hostname=mx.test").stderr
+        self.assertIn(b"machine-1 is down", output)
+        first.start()
+        second.kill_all()
+        wait_until(
+            lambda: current_value(first.layout, (), "smtp", "hostname") == "mx.test",
+            "machine-1 does not get the setting",
+            PATIENCE_S,
+        )
+        first.invite()
+        retry(lambda: user.User(first.url, "alice", timeout_s=60).log_in(PASSWORD))
 
     def sleep(self, seconds: float) -> Deferred[None]:
         done: Deferred[None] = Deferred()

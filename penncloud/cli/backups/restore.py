@@ -12,7 +12,13 @@ from typing import Any, Final
 
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_agents,
+    get_cluster,
+    get_credentials,
+    get_records_key,
+)
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress
@@ -179,7 +185,7 @@ def _restore(
 
     async def run(environment: Environment) -> int:
         directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout
+            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
         )
         directory.start()
         control = connector_of(arguments).connect_agents(
@@ -244,10 +250,8 @@ async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress
     if not saved.values:
         return
     report = await read_report(cloud.directory)
-    if report is None:
-        progress.print(
-            "This cloud is configured by hand or uses PostgreSQL. The original had these keys:"
-        )
+    if report is None or not _configuration.can_change(cloud.directory):
+        progress.print("This cloud is configured by hand. The original had these keys:")
         for name, text in shared.shown(saved).items():
             progress.print(f"{name} = {text}")
         return

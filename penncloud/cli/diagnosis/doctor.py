@@ -14,7 +14,7 @@ from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLo
 from twisted.internet.protocol import Protocol
 
 from penncloud.cli._cloud import actor
-from penncloud.cli._cluster import add_cluster_options, get_cluster, with_table
+from penncloud.cli._cluster import add_cluster_options, get_cluster, get_records_key, with_table
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -72,7 +72,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     async def examine(table: Table, environment: Environment) -> int:
         directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout
+            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
         )
         directory.start()
         cloud = Cloud(table, environment, cluster, directory=directory)

@@ -9,12 +9,13 @@ import sys
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeGuard
 
 from twisted.internet.task import deferLater
 
 from penncloud.cli._cloud import actor
 from penncloud.deploy import cloud_configuration as shared
+from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.cloud_configuration import CloudConfiguration
 from penncloud.deploy.configuration import parse_setting
 from penncloud.platform.config import SECTIONS
@@ -23,7 +24,8 @@ from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
 from penncloud.services.formats.addresses import BadAddress, parse_address
-from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.client.table_directory import TableDirectory
 from penncloud.store.coordinator.machines import natural_order
 from penncloud.store.coordinator.records import read_record
 from penncloud.store.table import Unavailable
@@ -115,6 +117,13 @@ def _domain(text: str) -> str:
         raise ConfigurationError(f"“{text}” is not a domain such as example.org") from None
 
 
+def can_change(directory: ServerDirectory | None) -> TypeGuard[CloudClient]:
+    """Return whether a command can write the record of the configuration."""
+    if isinstance(directory, TableDirectory):
+        return directory.has_key
+    return isinstance(directory, CoordinatorClient)
+
+
 async def change(
     cloud: Cloud, arguments: argparse.Namespace, changes: CloudConfiguration
 ) -> ConfigurationReport | None:
@@ -130,19 +139,17 @@ async def change(
             )
     coordinators = cloud.directory
     if changes.values:
-        if not isinstance(coordinators, CoordinatorClient):
+        if not can_change(coordinators):
             raise ConfigurationError(
-                "this cloud stores its data in PostgreSQL: change keys with `penncloud up --set`, or in"
-                " the configuration files"
+                "this host is configured by hand, or has not been started with this release: change keys"
+                " in the configuration files, or with `penncloud up --set`"
             )
         wait = partial(_wait, cloud, coordinators, timeout_s=arguments.wait_timeout)
         await shared.change(coordinators, cloud.audit, actor(), changes, wait)
     return await read_report(coordinators)
 
 
-async def _wait(
-    cloud: Cloud, coordinators: CoordinatorClient, revision: int, timeout_s: float
-) -> None:
+async def _wait(cloud: Cloud, coordinators: CloudClient, revision: int, timeout_s: float) -> None:
     clock = cloud.environment.reactor
     deadline = clock.seconds() + timeout_s
     printed = ""

@@ -38,7 +38,7 @@ async def show_growth(
             view = await directory.view()
         except Unavailable:
             continue  # The coordinators may be moving.
-        if (text := _progress(view, machine)) != printed:
+        if view.coordinators and (text := _progress(view, machine)) != printed:
             print_line(printed := text)
         settled_polls = settled_polls + 1 if _is_settled(view, machine) else 0
         if settled_polls > (_DOUBTFUL_POLLS if _could_survive_more(view) else 0):
@@ -50,7 +50,7 @@ async def show_growth(
         data = shlex.quote(str(layout.root))
         print_line(f"This goes on in the background. Watch it: penncloud status --data {data}")
     hosts = [one.host for one in by_machine(view.nodes) if one.state != "dead"] if view else []
-    if len(hosts) >= _ENOUGH_MACHINES:
+    if len(hosts) >= _ENOUGH_MACHINES or (view and survival(view).level == "any"):
         print_line("\n" + dns_advice(layout, hosts))
     else:
         print_line("To add another machine: penncloud node invite")

@@ -22,12 +22,14 @@ from penncloud.cli._cluster import (
     add_data_option,
     get_cluster,
     wait_for_view,
+    with_cloud_access,
     with_coordinators,
 )
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.deploy import machine_removal as removal
-from penncloud.deploy.configuration import read_topology, write_configuration
+from penncloud.deploy.cloud_access import CloudClient
+from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import lock_directory
 from penncloud.deploy.systemd_units import enabled_unit
@@ -53,6 +55,11 @@ _IF_STOLEN: Final = (
     "A machine that ever had a coordinator had the key that signs certificates. If somebody else may have its"
     " disk or a copy, run `penncloud ca rotate` on a machine with a coordinator, change the passwords in the"
     " configuration, and give the backups a new target and key."
+)
+_IF_STOLEN_WITH_DATABASE: Final = (
+    "The machine had the key that signs certificates, and access to the database. If somebody else may have"
+    " its disk or a copy, first change the passwords of the database and the bucket. Then run `penncloud ca"
+    " rotate`, change the passwords in the configuration, and give the backups a new target and key."
 )
 
 
@@ -104,7 +111,7 @@ def _leave(arguments: argparse.Namespace) -> int:
     if not removal.has_left(layout):
         topology = _topology(layout)
 
-        async def leave(coordinators: CoordinatorClient, environment: Environment) -> int:
+        async def leave(coordinators: CloudClient, environment: Environment) -> int:
             if arguments.undo:
                 await _drain(coordinators, topology, draining=False)
                 print(f"{topology.machine} stays in the cloud")
@@ -117,21 +124,22 @@ def _leave(arguments: argparse.Namespace) -> int:
                 _stop(layout, disable=True)
             return DONE
 
-        with_coordinators(arguments, leave)
+        with_cloud_access(arguments, leave)
         if arguments.undo:
             return DONE
+    if_stolen = _IF_STOLEN_WITH_DATABASE if read_cluster(layout).store.url else _IF_STOLEN
     removal.delete_secrets(layout)
     print(
         f"This machine has left the cloud, and its keys are deleted. Remove its address from DNS, and"
         f" delete {layout.root}, which may still have data of users."
     )
-    print(_IF_STOLEN)
+    print(if_stolen)
     return DONE
 
 
 async def _move_away(
     arguments: argparse.Namespace,
-    coordinators: CoordinatorClient,
+    coordinators: CloudClient,
     environment: Environment,
     topology: Topology,
 ) -> None:
@@ -142,7 +150,7 @@ async def _move_away(
             f"no other running machine can take the data of {machine}. Add one with `penncloud node invite`;"
             " to end the cloud, use `penncloud down`"
         )
-    print(f"Without {machine}, {removal.survival_with(len(staying), view.copies)}.", flush=True)
+    print(f"Without {machine}, {removal.survival_with(len(staying), view)}.", flush=True)
     await _warn_of_backups(arguments, environment, machine)
     _confirm(arguments, f"Take {machine} out of the cloud?")
     await _drain(coordinators, topology, draining=True)
@@ -197,9 +205,9 @@ async def _warn_of_backups(
         )
 
 
-async def _drain(coordinators: CoordinatorClient, topology: Topology, *, draining: bool) -> None:
+async def _drain(coordinators: CloudClient, topology: Topology, *, draining: bool) -> None:
     for node in removal.nodes_of(await coordinators.view(), topology.machine):
-        if node.role == "storage":
+        if node.role == "storage" and isinstance(coordinators, CoordinatorClient):
             await coordinators.drain_server(node.id, draining, is_leaving=True)
 
 
@@ -207,15 +215,16 @@ async def _drain(coordinators: CoordinatorClient, topology: Topology, *, drainin
 
 
 async def remove_machine(
-    arguments: argparse.Namespace, coordinators: CoordinatorClient, number: int
+    arguments: argparse.Namespace, coordinators: CloudClient, number: int
 ) -> None:
     """Forget a machine that is down and will not return."""
     machine, view = f"machine-{number}", await coordinators.view()
     nodes = removal.nodes_of(view, machine)
+    if_stolen = _IF_STOLEN if view.coordinators else _IF_STOLEN_WITH_DATABASE
     if not nodes and await _was_admitted(coordinators, number):
         await bar_machine(coordinators, number)
         print(f"{machine} has no servers. All servers refuse its certificates from now on.")
-        print(_IF_STOLEN)
+        print(if_stolen)
         return
     if not nodes:
         names = ", ".join(one.name for one in by_machine(view.nodes))
@@ -231,14 +240,14 @@ async def remove_machine(
     await removal.forget_report(coordinators, machine)
     await removal.forget_servers(coordinators, nodes, with_tablets=True)
     print(f"Removed {machine}. All servers refuse it from now on. Remove its address from DNS.")
-    print(_IF_STOLEN)
+    print(if_stolen)
     view = await coordinators.view()
     # The leader forgets a removed coordinator a moment later.
     left = [node for node in view.nodes if node.machine != machine]
     print(survival(msgspec.structs.replace(view, nodes=left)).sentence)
 
 
-async def _was_admitted(coordinators: CoordinatorClient, number: int) -> bool:
+async def _was_admitted(coordinators: CloudClient, number: int) -> bool:
     """Return whether a machine has used a token and is not barred. It may never have started."""
     try:
         invitations = await read_invitations(coordinators)

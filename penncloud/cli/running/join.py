@@ -8,11 +8,9 @@ from __future__ import annotations
 import argparse
 import shlex
 import sys
-from collections.abc import AsyncIterator
-from contextlib import ExitStack, asynccontextmanager, suppress
+from contextlib import ExitStack, suppress
 from typing import Any, Final
 
-from attrs import evolve
 from twisted.internet.task import deferLater
 
 from penncloud.cli._cluster import add_data_option
@@ -28,7 +26,8 @@ from penncloud.cli.running._running import (
     stop_on_signals,
 )
 from penncloud.deploy.admission import Token, parse_token
-from penncloud.deploy.configuration import public_url, read_cluster
+from penncloud.deploy.cloud_access import open_cloud
+from penncloud.deploy.configuration import public_url
 from penncloud.deploy.joining import (
     Joining,
     check_directory,
@@ -42,8 +41,6 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.process import choose_reactor
-from penncloud.platform.tls import ADMIN, Credentials
-from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.table import Unavailable
 
 _POLL_S: Final = 0.25
@@ -200,11 +197,11 @@ class _Join:
         clock = self._environment.reactor
         url = public_url(self._layout, topology)
         missing = {server.id for server in topology.servers}
-        async with self._coordinators() as coordinators:
+        async with open_cloud(self._environment, self._layout) as cloud:
             while True:
                 self._check_signals()
                 with suppress(Unavailable):
-                    view = await coordinators.view()
+                    view = await cloud.view()
                     missing -= {node.id for node in view.nodes if node.state == "live"}
                 if not missing and await has_login_page(clock, topology.host, url):
                     return url
@@ -215,17 +212,6 @@ class _Join:
         hint = f". See `journalctl -u {self._unit}`" if self._unit else ""
         raise NotReady(f"not ready after {self._arguments.timeout:g} s ({problem}){hint}")
 
-    @asynccontextmanager
-    async def _coordinators(self) -> AsyncIterator[CoordinatorClient]:
-        credentials = Credentials.at(str(self._layout.tls), ADMIN)
-        environment = evolve(self._environment, credentials=credentials)
-        client = CoordinatorClient(environment, read_cluster(self._layout))
-        client.start()
-        try:
-            yield client
-        finally:
-            await client.stop()
-
     async def _report(self, url: str) -> None:
         assert self._topology is not None
         print_line(f"{self._topology.machine} has joined. PennCloud is ready at {url}")
@@ -234,8 +220,8 @@ class _Join:
         else:
             data = shlex.quote(str(self._layout.root))
             print_line(f"After a stop or a reboot, start it with: penncloud up --data {data}")
-        async with self._coordinators() as coordinators:
-            await show_growth(self._environment.reactor, coordinators, self._layout, self._stop)
+        async with open_cloud(self._environment, self._layout) as cloud:
+            await show_growth(self._environment.reactor, cloud, self._layout, self._stop)
 
     async def _undo(self, cause: Exception) -> None:
         """Leave the cloud and empty the directory. If the machine cannot leave, keep the directory."""
@@ -261,8 +247,8 @@ class _Join:
                 await self._cluster.stop()
             if self._unit:
                 install.uninstall(self._unit)
-            async with self._coordinators() as coordinators:
-                await forget_stopped_machine(self._environment.reactor, coordinators, machine)
+            async with open_cloud(self._environment, self._layout) as cloud:
+                await forget_stopped_machine(self._environment.reactor, cloud, machine)
         except PennCloudError as error:
             raise NotReady(
                 f"{cause}\nThe cloud could not remove {machine} again ({error}), so its directory is"

@@ -16,6 +16,7 @@ from penncloud.cli._cluster import (
     get_agents,
     get_cluster,
     wait_for_view,
+    with_cloud_access,
     with_coordinators,
     with_directory,
 )
@@ -26,6 +27,7 @@ from penncloud.cli.running._last_server import may_stop
 from penncloud.cli.running._node_invite import add_invite_commands
 from penncloud.cli.running._server_actions import audited
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
+from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.machine_removal import parse_machine_name
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -100,7 +102,9 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.action in ("start", "stop", "restart"):
         return with_directory(arguments, lambda *context: _control(arguments, *context))
     if arguments.action == "remove" and get_cluster(arguments).store.url:
-        return with_directory(arguments, lambda directory, _: _forget(directory, arguments.id))
+        return with_cloud_access(
+            arguments, lambda cloud, _: _remove_from_database(arguments, cloud)
+        )
 
     async def act(coordinators: CoordinatorClient, environment: Environment) -> int:
         cluster = get_cluster(arguments)
@@ -269,6 +273,14 @@ async def _remove(
         if error.code != "NO_SUCH_NODE":
             raise
     print(f"Removed {node_id}")
+
+
+async def _remove_from_database(arguments: argparse.Namespace, cloud: CloudClient) -> int:
+    number = parse_machine_name(arguments.id)
+    if number is None or _find(await cloud.view(), arguments.id) is not None:
+        return await _forget(cloud, arguments.id)
+    await _machine_leaving.remove_machine(arguments, cloud, number)
+    return DONE
 
 
 async def _forget(directory: ServerDirectory, node_id: str) -> int:

@@ -8,7 +8,7 @@ import msgspec
 
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
-from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.coordinator.records import PUBLIC, read_record
 
 RECORD: Final = f"{PUBLIC}configuration"
@@ -57,8 +57,8 @@ def decode_report(data: bytes) -> ConfigurationReport:
 
 
 async def read_report(directory: ServerDirectory | None) -> ConfigurationReport | None:
-    """Return None if the cloud is configured by hand, or has no coordinators. Raises Unavailable."""
-    if not isinstance(directory, CoordinatorClient):
+    """Return None if the cloud is configured by hand. Raises Unavailable."""
+    if directory is None:
         return None
     try:
         data = (await read_record(directory, RECORD)).value

@@ -16,6 +16,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.identity.passwords import check_password
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.client.table_directory import CONFIGURED_BY_HAND, TableDirectory
 from penncloud.store.coordinator.admission_messages import (
     DEFAULT_INVITATION_S,
     MAX_INVITATION_S,
@@ -30,6 +31,7 @@ from penncloud.store.coordinator.admission_messages import (
     Token,
     digest_of,
 )
+from penncloud.store.coordinator.invitations import Invitations, change_invitations
 
 DEFAULT_MINUTES: Final = DEFAULT_INVITATION_S // 60
 MAX_MINUTES: Final = MAX_INVITATION_S // 60
@@ -38,7 +40,7 @@ _T = TypeVar("_T")
 
 
 class NotInvited(PennCloudError):
-    """The coordinators refuse. The text says what to do."""
+    """The cloud refuses. The text says what to do."""
 
 
 class NoSuchInvitation(NotInvited):
@@ -72,7 +74,7 @@ class MachineInvitations:
         secret = self._environment.entropy(SECRET_BYTES)
         made = await self._call(Invite(digest_of(secret), minutes * 60, by, password), Invited)
         await self._record(by, "invite machine", made.invitation.id)
-        token = Token(tuple(made.coordinators), made.pin, secret).text
+        token = Token(tuple(made.coordinators), made.pin, secret, made.role).text
         return NewInvitation(
             made.invitation.id,
             token,
@@ -94,6 +96,9 @@ class MachineInvitations:
 
     async def revoke_all_of(self, creator: str) -> int:
         """Revoke the unused invitations of a user, and return their number. Raises only Unavailable."""
+        if isinstance(self._directory, TableDirectory) and self._directory.has_key:
+            # With PostgreSQL, commands also work while no agent runs.
+            return await _revoke_in_record(self._directory, creator, self._environment.now())
         try:
             found = (await self.list()).invitations
         except NotInvited:  # This cloud cannot have any.
@@ -117,11 +122,8 @@ class MachineInvitations:
             await self._audit.record(by, action, target)
 
     async def _call(self, call: msgspec.Struct, answer: type[_T]) -> _T:
-        if not isinstance(self._directory, CoordinatorClient):
-            raise NotInvited(
-                "this cloud stores its data in PostgreSQL, so it has no coordinators that admit"
-                " machines: add them with `penncloud ca issue` and `penncloud install`",
-            )
+        if not isinstance(self._directory, CoordinatorClient | TableDirectory):
+            raise NotInvited(CONFIGURED_BY_HAND)
         try:
             return await self._directory.call(call, answer)
         except CallFailed as error:
@@ -129,3 +131,15 @@ class MachineInvitations:
                 text = "a coordinator runs an earlier version: upgrade all coordinators first"
                 raise NotInvited(text) from error
             raise NotInvited(error.text) from error
+
+
+async def _revoke_in_record(directory: TableDirectory, creator: str, now: float) -> int:
+    unused: list[str] = []
+
+    def revoke(invitations: Invitations) -> None:
+        unused[:] = invitations.unused_of(creator, now)
+        for invitation_id in unused:
+            invitations.revoke(invitation_id)
+
+    await change_invitations(directory, revoke)
+    return len(unused)

@@ -3,22 +3,26 @@
 Row `servers` has the cells `server/ID`, which the server writes every `REPORT_INTERVAL_S`, and `disabled/ID`
 for each frontend that gets no new clients. A server whose cell does not change any more is dead. The time is
 measured with the reader's clock, because the clocks of the servers can differ.
+
+Every server can write the row. So agents sign their reports, and readers with the key ignore other agents.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, cast
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 from attrs import define, field
 from twisted.internet.defer import Deferred, maybeDeferred
-from twisted.internet.task import LoopingCall
+from twisted.internet.task import LoopingCall, deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.rpc.errors import CallFailed
+from penncloud.rpc.client import RpcClient
+from penncloud.rpc.coordinators import RETRYABLE_CODES
+from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.rpc.registration import DATA_ROLES, Identity, MailStatus, Worker, new_incarnation
 from penncloud.store.client.database_records import DatabaseRecords, RecordCells, RecordsKey
 from penncloud.store.client.directory import (
@@ -33,8 +37,9 @@ from penncloud.store.client.directory import (
     ServerRegistration,
 )
 from penncloud.store.client.store_table import StoreTable
+from penncloud.store.coordinator.invitations import tell_of_removal
 from penncloud.store.coordinator.state import Record
-from penncloud.store.table import DeleteCell, Subscription, Table, scan_all
+from penncloud.store.table import Cell, DeleteCell, Subscription, Table, Unavailable, scan_all
 
 ROW: Final = b"servers"
 _SERVER: Final = b"server/"
@@ -43,17 +48,26 @@ REPORT_INTERVAL_S: Final = 2.0
 _SUSPECTED_AFTER_S: Final = 5.0
 _DEAD_AFTER_S: Final = 8.0
 # Time after which a dead server is no longer listed, unless it has an older release than others:
-# migrations have to wait for it.
+# migrations have to wait for it. An agent stays until its machine is removed.
 _FORGOTTEN_AFTER_S: Final = 24 * 3600.0
 _POLL_INTERVAL_S: Final = 1.0
 _MAX_CLOCK_DIFFERENCE_S: Final = 60.0
+# A running server writes its cell within this time.
+_NEXT_REPORT_S: Final = 1.5 * REPORT_INTERVAL_S
+CONFIGURED_BY_HAND: Final = (
+    "this cloud stores its data in PostgreSQL and is configured by hand, so no agent admits machines: add"
+    " them with `penncloud ca issue` and `penncloud install`"
+)
+
+_T = TypeVar("_T")
 
 
-class _Report(msgspec.Struct, frozen=True):
-    """Value of a server's cell, at Unix time `at`."""
+class _Report(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Value of a server's cell, at Unix time `at`. `node` is a NodeInfo, as it was signed."""
 
-    node: NodeInfo
+    node: msgspec.Raw
     at: float
+    signature: bytes = b""
 
 
 class TableRegistration:
@@ -70,7 +84,9 @@ class TableRegistration:
         *,
         mail: Callable[[], MailStatus],
         workers: Callable[[], Sequence[Worker]],
+        key: RecordsKey | None = None,
     ) -> None:
+        self._key = key
         self._environment = environment
         self._table = table
         self._identity = identity
@@ -98,6 +114,8 @@ class TableRegistration:
 
     async def _report(self, state: NodeState = "live") -> None:
         identity = msgspec.structs.asdict(self._identity)
+        if tokens := self._environment.proxy_tokens(self._identity.proxy_token):
+            identity["proxy_token"] = tokens[0]  # It changes when a machine is removed.
         node = NodeInfo(
             **identity,
             state=state,
@@ -105,8 +123,11 @@ class TableRegistration:
             mail=self._mail(),
             workers=tuple(self._workers()),
         )
-        value = msgspec.json.encode(_Report(node, self._environment.now()))
-        column = _SERVER + node.id.encode()
+        column, encoded = _SERVER + node.id.encode(), msgspec.json.encode(node)
+        signature = self._key.signature(column, encoded) if self._key else b""
+        value = msgspec.json.encode(
+            _Report(msgspec.Raw(encoded), self._environment.now(), signature)
+        )
         try:
             await self._table.put(ROW, column, value, deadline_s=REPORT_INTERVAL_S)
         except PennCloudError as error:
@@ -132,11 +153,19 @@ class TableDirectory:
     _nodes: Sequence[NodeInfo] | None = None
     # Version of each server's cell, and when it was read first.
     _changes: dict[bytes, tuple[int, float]] = field(factory=dict)
+    # Cells that looked old at the first reading and have not changed since, with the time that they claim.
+    _doubted: dict[bytes, float] = field(factory=dict)
+    _read_at: float = 0.0
+    _was_interrupted: bool = False
     _poll: LoopingCall = field(init=False)
 
     def __attrs_post_init__(self) -> None:
         self._poll = LoopingCall(self._update)
         self._poll.clock = self._environment.reactor
+
+    @property
+    def has_key(self) -> bool:
+        return self._key is not None
 
     def start(self) -> None:
         self._table.start()
@@ -161,12 +190,56 @@ class TableDirectory:
         number = new_incarnation(self._environment) if incarnation is None else incarnation
         identity = msgspec.structs.replace(identity, machine=self._machine)
         return TableRegistration(
-            self._environment, self._table, identity, number, mail=mail, workers=workers
+            self._environment,
+            self._table,
+            identity,
+            number,
+            mail=mail,
+            workers=workers,
+            key=self._key,
         )
 
     async def view(self) -> ClusterView:
-        nodes = [msgspec.structs.replace(node, proxy_token="") for node in await self._read()]
-        return ClusterView(nodes, [], [])
+        self._require_member()
+        is_first = not self._changes
+        nodes = await self._read()
+        if is_first and self._doubted:
+            # A command looks only once, and has to tell a dead machine from a clock that is behind.
+            await deferLater(self._environment.reactor, _NEXT_REPORT_S)
+            nodes = await self._read()
+        return ClusterView([msgspec.structs.replace(one, proxy_token="") for one in nodes], [], [])
+
+    async def call(self, message: msgspec.Struct, answer: type[_T], agent_id: str = "") -> _T:
+        """Make a call of `admission_messages` at any agent, or this one. Raises CallFailed, Unavailable."""
+        self._require_member()
+        agents = [n for n in await self._read() if n.role == "agent" and agent_id in ("", n.id)]
+        if not agents:
+            raise CallFailed("NO_AUTHORITY", CONFIGURED_BY_HAND)
+        reason = "none is running"
+        running = (node for node in agents if node.state != "dead")
+        for agent in sorted(running, key=lambda node: node.machine != self._machine):
+            client = RpcClient(self._environment, agent.host, agent.port, roles=("agent",))
+            client.start()
+            try:
+                connection = await client.when_connected(self._deadline_s / 2)
+                return await connection.call(message, answer, self._deadline_s)
+            except RpcError as error:
+                if isinstance(error, CallFailed) and error.code not in RETRYABLE_CODES:
+                    raise
+                reason = f"{agent.id}: {error}"
+            finally:
+                await client.stop()
+        raise Unavailable(f"no agent has answered: {reason}")
+
+    def _require_member(self) -> None:
+        """Refuse a machine that knows of its removal, as coordinators would."""
+        credentials = self._environment.credentials
+        if self.has_key and credentials is not None and self._is_removed(credentials.name.id):
+            tell_of_removal(credentials.name)
+
+    def _is_removed(self, node_id: str) -> bool:
+        credentials = self._environment.credentials
+        return credentials is not None and bool(credentials.removed.refusal(node_id))
 
     async def read_records(self, prefix: str) -> dict[str, Record]:
         return await self._records.read_records(prefix)
@@ -176,6 +249,7 @@ class TableDirectory:
 
     @property
     def _records(self) -> DatabaseRecords:
+        self._require_member()
         cells = cast(RecordCells, self._table)  # Only clouds in PostgreSQL have this directory.
         return DatabaseRecords(self._environment, cells, self._key, self._deadline_s)
 
@@ -192,13 +266,19 @@ class TableDirectory:
             await self._table.put(ROW, column, b"")
 
     async def remove_server(self, node_id: str) -> None:
-        states = {node.id: node.state for node in await self._read()}
+        states = {node.id: node.state for node in await self._read(with_removed=True)}
         if node_id not in states:
             raise CallFailed("NO_SUCH_NODE", f"there is no server {node_id}")
         if states[node_id] != "dead":
             raise CallFailed("STILL_RUNS", f"{node_id} is running or has just stopped: stop it")
         columns = (prefix + node_id.encode() for prefix in (_SERVER, _DISABLED))
         await self._table.mutate(ROW, [DeleteCell(column) for column in columns])
+
+    async def forget_foreign_agents(self) -> None:
+        """Delete the reports of an earlier cloud's agents, which frontends would list for ever."""
+        async for cell in scan_all(self._table, ROW):
+            if cell.col.startswith(_SERVER + b"agent-") and self._decode(cell) is None:
+                await self._table.delete(ROW, cell.col)
 
     def subscribe(self, callback: Callback) -> Subscription:
         subscription = self._callbacks.add(callback)
@@ -218,38 +298,76 @@ class TableDirectory:
             self._nodes = nodes
             self._callbacks.call(nodes)
 
-    async def _read(self) -> list[NodeInfo]:
+    async def _read(self, *, with_removed: bool = False) -> list[NodeInfo]:
         """Return all servers, with the tokens that only load balancers need."""
-        now, wall_clock = self._environment.reactor.seconds(), self._environment.now()
-        cells = {cell.col: cell async for cell in scan_all(self._table, ROW)}
+        cells = await self._scan()
         nodes = []
-        for col, cell in cells.items():
-            if not col.startswith(_SERVER):
+        for cell in cells.values():
+            if not cell.col.startswith(_SERVER) or (report := self._decode(cell)) is None:
                 continue
-            try:
-                report = msgspec.json.decode(cell.value, type=_Report)
-            except msgspec.MsgspecError as error:
-                self.log.warn("cannot read the report of {id}: {error}", id=col, error=str(error))
-                continue
-            version, changed_at = self._changes.get(col, (0, 0.0))
-            if not version:
-                # Shorter ages can be a difference of the clocks.
-                age_s = wall_clock - report.at
-                changed_at = now - age_s if age_s > _MAX_CLOCK_DIFFERENCE_S else now
-            elif version != cell.version:
-                changed_at = now
-            self._changes[col] = cell.version, changed_at
-            age_s = now - changed_at
+            node, written_at = report
+            age_s = self._age_s(cell, node, written_at)
             changes: dict[str, Any] = {
-                "state": _state(report.node.state, age_s),
-                "enabled": _DISABLED + report.node.id.encode() not in cells,
+                "state": _state(node.state, age_s),
+                "enabled": _DISABLED + node.id.encode() not in cells,
                 "seen_s": age_s,
             }
-            nodes.append(msgspec.structs.replace(report.node, **changes))
+            if with_removed or not self._is_removed(node.id):
+                nodes.append(msgspec.structs.replace(node, **changes))
         return [node for node in nodes if not _is_forgotten(node, nodes)]
+
+    async def _scan(self) -> dict[bytes, Cell]:
+        """Read the row. A time without the database does not count as silence of the servers."""
+        clock = self._environment.reactor
+        started = clock.seconds()
+        try:
+            cells = {cell.col: cell async for cell in scan_all(self._table, ROW)}
+        except PennCloudError:
+            self._was_interrupted = True
+            raise
+        now = clock.seconds()
+        if self._was_interrupted or now - started >= _SUSPECTED_AFTER_S:
+            for col, (version, changed_at) in self._changes.items():
+                if self._read_at - changed_at < _SUSPECTED_AFTER_S:
+                    self._changes[col] = version, now
+        self._read_at, self._was_interrupted = now, False
+        return cells
+
+    def _decode(self, cell: Cell) -> tuple[NodeInfo, float] | None:
+        """Return a server and the time of its report, or None if that is damaged or forged."""
+        try:
+            report = msgspec.json.decode(cell.value, type=_Report)
+            node = msgspec.json.decode(report.node, type=NodeInfo)
+        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+            self.log.warn("cannot read the report of {id}: {error}", id=cell.col, error=str(error))
+            return None
+        key = self._key if node.role == "agent" else None
+        if key is not None and not key.has_signed(cell.col, bytes(report.node), report.signature):
+            return None
+        return node, report.at
+
+    def _age_s(self, cell: Cell, node: NodeInfo, written_at: float) -> float:
+        """Return the time since the cell has changed."""
+        now = self._read_at
+        version, changed_at = self._changes.get(cell.col, (0, now))
+        if not version:
+            age_s = self._environment.now() - written_at
+            if age_s > _MAX_CLOCK_DIFFERENCE_S:
+                changed_at = now - age_s
+            elif age_s >= _SUSPECTED_AFTER_S and node.state == "live" and self.has_key:
+                self._doubted[cell.col] = now - age_s
+        elif version != cell.version:
+            changed_at = now
+            self._doubted.pop(cell.col, None)
+        elif now - changed_at > REPORT_INTERVAL_S:
+            changed_at = self._doubted.pop(cell.col, changed_at)
+        self._changes[cell.col] = cell.version, changed_at
+        return now - changed_at
 
 
 def _is_forgotten(node: NodeInfo, nodes: Sequence[NodeInfo]) -> bool:
+    if node.role == "agent":
+        return False
     return node.seen_s >= _FORGOTTEN_AFTER_S and not (
         node.role in DATA_ROLES and any(node.data_version < other.data_version for other in nodes)
     )

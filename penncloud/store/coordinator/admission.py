@@ -1,4 +1,6 @@
-"""A coordinator's side of inviting and admitting machines. The calls are in `admission_messages`.
+"""The cloud's side of inviting and admitting machines. The calls are in `admission_messages`.
+
+Coordinators serve them, or the agents if the data is in PostgreSQL.
 
 A frontend handles what anybody on the Internet sends, and can rewrite the whole table. So its certificate
 alone invites nobody: it has to pass on a password whose hash only an administrator's certificate can set.
@@ -6,19 +8,20 @@ alone invites nobody: it has to pass on a password whose hash only an administra
 
 from __future__ import annotations
 
-import unicodedata
 from collections import Counter
 from collections.abc import Callable
-from typing import Final
+from typing import Final, Protocol
 
+from attrs import frozen
 from twisted.internet.defer import Deferred, gatherResults
 from twisted.logger import Logger
 
+from penncloud.platform.config import Store
 from penncloud.platform.environment import Environment
 from penncloud.platform.resources import version
 from penncloud.platform.tls import ADMIN, ANY_ROLE, PeerName
 from penncloud.platform.tls.authority import pin_of
-from penncloud.platform.tls.removed_machines import is_removed, machine_number
+from penncloud.platform.tls.removed_machines import Removals, is_removed, machine_number
 from penncloud.rpc.endpoints import address_text, can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.guests import GuestFactory
@@ -45,7 +48,9 @@ from penncloud.store.coordinator.invitations import (
     change_invitations,
     read_invitations,
     removals_in,
+    tell_of_removal,
 )
+from penncloud.store.coordinator.machine_password import MachinePassword
 from penncloud.store.coordinator.machines import server_id
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.coordinator.raft_driver import RaftDriver
@@ -59,31 +64,73 @@ _PROBE_TIMEOUT_S: Final = 3.0
 _MACHINE_ROLES: Final = ANY_ROLE - {"monitor"}
 
 
+class Members(Protocol):
+    """The servers and machines of the cloud, as an admitting server knows them."""
+
+    async def nodes(self) -> list[NodeInfo]:
+        """Return all servers, without secrets."""
+        ...
+
+    def admits(self, node: NodeInfo) -> bool:
+        """Return whether guests can call this server."""
+        ...
+
+    def removals(self) -> Removals: ...
+
+    async def catch_up(self) -> None:
+        """Wait until `removals` has every removal that was confirmed."""
+        ...
+
+
+@frozen
+class GroupMembers:
+    """The `Members` in a coordinator's state."""
+
+    _raft: RaftDriver
+    _nodes: Callable[[], list[NodeInfo]]
+
+    async def nodes(self) -> list[NodeInfo]:
+        return self._nodes()
+
+    def admits(self, node: NodeInfo) -> bool:
+        return node.id in self._raft.membership.everyone
+
+    def removals(self) -> Removals:
+        return removals_in(self._raft.state)
+
+    async def catch_up(self) -> None:
+        await self._raft.read_barrier()
+
+
 class Admissions:
-    """Handlers of the calls. `nodes` returns all servers, without secrets."""
+    """Handlers of the calls. With PostgreSQL, new machines get the `records_key` and the authority."""
 
     log = Logger()
 
     def __init__(
         self,
         environment: Environment,
-        raft: RaftDriver,
+        members: Members,
         records: Records,
         authority: SharedAuthority,
-        nodes: Callable[[], list[NodeInfo]],
+        *,
+        store: Store,
+        records_key: bytes = b"",
     ) -> None:
         self._environment = environment
-        self._raft = raft
+        self._members = members
         self._records = records
         self._authority = authority
-        self._nodes = nodes
+        self._store = store
+        self._records_key = records_key
+        self.password = MachinePassword(environment, self._change)
         calls = Calls()
         calls.on_call(Check, self._check)
         calls.on_call(Admit, self._admit)
         calls.on_call(Withdraw, self._withdraw)
         self.guests = GuestFactory(environment.reactor, calls)
         # A removed machine gets only this answer, by which it knows that it has to stop.
-        self.removed = GuestFactory(environment.reactor, Calls(_tell_of_removal))
+        self.removed = GuestFactory(environment.reactor, Calls(tell_of_removal))
 
     def serve(self, calls: Calls) -> None:
         calls.check_caller = self._refuse_removed
@@ -94,12 +141,12 @@ class Admissions:
         calls.on_call(Certify, self._certify, (ADMIN,))
 
     def _refuse_removed(self, caller: PeerName) -> None:
-        if is_removed(removals_in(self._raft.state), caller.id):
-            _tell_of_removal(caller)
+        if is_removed(self._members.removals(), caller.id):
+            tell_of_removal(caller)
 
-    def _coordinators(self) -> list[str]:
-        """Return the addresses of the coordinators, with the dead ones last."""
-        members = [node for node in self._nodes() if node.id in self._raft.membership.everyone]
+    async def _addresses(self) -> list[str]:
+        """Return the addresses for guests, with those of dead servers last."""
+        members = list(filter(self._members.admits, await self._members.nodes()))
         members.sort(key=lambda node: node.state == "dead")
         return [address_text(node.host, node.port) for node in members]
 
@@ -121,13 +168,16 @@ class Admissions:
         authority = self._authority.require()
         caller = connection.peer_name
         if caller is None or caller.role != ADMIN:
-            await self._check_password(call.password)
+            await self.password.check(call.password)
         now = self._environment.now()
         invitation = Invitation(call.by, now, now + call.valid_s)
         after = await self._change(lambda it: it.add(call.digest, invitation))
         made = after.describe(call.digest)
         self.log.info("invitation {id} made by {caller}", id=made.id, caller=str(caller))
-        return Invited(made, self._coordinators(), pin_of(authority.certificate(authority.signing)))
+        pin = pin_of(authority.certificate(authority.signing))
+        return Invited(
+            made, await self._addresses(), pin, "agent" if self._store.url else "coordinator"
+        )
 
     async def _list(self, connection: RpcProtocol, call: ListInvitations) -> InvitationList:
         found = await self._read()
@@ -140,21 +190,8 @@ class Admissions:
         return Done()
 
     async def _set_password(self, connection: RpcProtocol, call: SetInvitePassword) -> Done:
-        hashed = ""
-        if call.password:
-            hashed = await self._environment.hash_in_thread(_hash_password, call.password)
-        await self._change(lambda it: it.set_password(hashed))
+        await self.password.set(call.password)
         return Done()
-
-    async def _check_password(self, password: str) -> None:
-        # The attempt counts from its start, so that parallel ones gain nothing. It is in the record,
-        # because a frontend can have a coordinator restarted.
-        now = self._environment.now()
-        found = await self._change(lambda it: it.count_attempt(now))
-        if not await self._environment.hash_in_thread(_is_password, found.password_hash, password):
-            self.log.warn("a frontend has sent a wrong password for adding machines")
-            raise CallFailed("WRONG_PASSWORD", "this is not the password for adding machines")
-        await self._change(lambda it: it.attempts.clear())
 
     # -- guests ----------------------------------------------------------------------------------
 
@@ -171,10 +208,11 @@ class Admissions:
             now=self._environment.now(),
             version=version(),
             seen_host=seen_host,
-            coordinators=self._coordinators(),
-            nodes=self._nodes(),
+            coordinators=await self._addresses(),
+            nodes=await self._members.nodes(),
             unreachable=[port for port, ok in zip(call.ports, reached, strict=True) if not ok],
             configuration=configuration.value,
+            store=self._store,
         )
 
     async def _admit(self, connection: RpcProtocol, call: Admit) -> Admitted:
@@ -183,7 +221,7 @@ class Admissions:
         # A request that cannot be signed must not use the token up.
         self._sign_for(0, call)
         # Servers that were set up by hand may have taken ids of later machines.
-        taken = list(map(machine_number, self._raft.state.nodes))
+        taken = [machine_number(node.id) for node in await self._members.nodes()]
         # The servers still refuse removed machines if the coordinators have lost their state.
         if self._environment.credentials is not None:
             taken += self._environment.credentials.removed.numbers
@@ -194,10 +232,12 @@ class Admissions:
         self.log.info("admitted machine-{number} at {peer}", number=machine, peer=connection.peer)
         return Admitted(
             machine,
-            self._coordinators(),
+            [] if self._store.url else await self._addresses(),
             configuration.value,
             self._authority.share().roots,
             self._sign_for(machine, call),
+            self._records_key,
+            self._authority.share().export() if self._store.url else {},
         )
 
     def _sign_for(self, machine: int, call: Admit) -> list[bytes]:
@@ -218,8 +258,8 @@ class Admissions:
         roots = self._authority.require().roots
         caller = connection.peer_name
         assert caller is not None
-        # This coordinator may not have heard of a removal yet.
-        await self._raft.read_barrier()
+        # This server may not have heard of a removal yet.
+        await self._members.catch_up()
         self._refuse_removed(caller)
         own = machine_number(caller.id)
         for node_id in call.keys:
@@ -233,32 +273,3 @@ class Admissions:
         if role not in _MACHINE_ROLES:
             raise CallFailed("FORBIDDEN", f"{role!r} is not a role of a machine's servers")
         return self._authority.require().certify(PeerName.checked(role, node_id), hosts, key)
-
-
-def _tell_of_removal(caller: PeerName) -> None:
-    raise CallFailed(
-        "REMOVED",
-        f"machine-{machine_number(caller.id)} was removed from the cloud; to use it again, run"
-        " `penncloud join` with a new token and an empty data directory",
-    )
-
-
-def _hash_password(password: str) -> str:
-    from argon2 import PasswordHasher
-
-    return PasswordHasher(time_cost=2, memory_cost=19 * 1024, parallelism=1).hash(_plain(password))
-
-
-def _is_password(hashed: str, password: str) -> bool:
-    from argon2 import PasswordHasher
-    from argon2.exceptions import VerificationError
-
-    try:
-        return PasswordHasher().verify(hashed, _plain(password))
-    except VerificationError:
-        return False
-
-
-def _plain(password: str) -> str:
-    """Return the form in which a terminal and a browser agree."""
-    return unicodedata.normalize("NFKC", password)

@@ -14,6 +14,7 @@ from typing import Annotated, Final
 
 import msgspec
 
+from penncloud.platform.config import Store
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.coordinator.messages import NodeInfo
 
@@ -24,7 +25,9 @@ MAX_INVITATION_S: Final = 7 * 86400
 MAX_CERTIFICATES: Final = 64
 MAX_PORTS: Final = 64
 
-_PREFIX: Final = "pcjoin1"
+_PREFIX: Final = "pcjoin"
+# The digit after the prefix is the position of the token's role, from 1.
+_ROLES: Final = ("coordinator", "agent")
 _PIN_BYTES: Final = 32
 _CHECKSUM_BYTES: Final = 4
 
@@ -32,11 +35,15 @@ Hosts = Annotated[list[Annotated[str, msgspec.Meta(max_length=253)]], msgspec.Me
 
 
 class Token(msgspec.Struct, frozen=True):
-    """What a new machine needs: addresses of coordinators, the hash of the cloud's root, and a secret."""
+    """What a new machine needs: addresses of coordinators, the hash of the cloud's root, and a secret.
+
+    With PostgreSQL, the servers at these addresses have the `role` of agents.
+    """
 
     coordinators: tuple[str, ...]
     pin: bytes
     secret: bytes
+    role: str = "coordinator"
 
     def __repr__(self) -> str:
         return f"Token({self.coordinators})"
@@ -46,7 +53,7 @@ class Token(msgspec.Struct, frozen=True):
         """One word of small letters and digits, which a double click selects and no shell changes."""
         content = self.pin + self.secret + ",".join(self.coordinators).encode()
         encoded = base64.b32encode(content + _checksum(content))
-        return _PREFIX + encoded.decode().rstrip("=").lower()
+        return f"{_PREFIX}{_ROLES.index(self.role) + 1}" + encoded.decode().rstrip("=").lower()
 
 
 def parse_token(text: str) -> Token:
@@ -56,14 +63,14 @@ def parse_token(text: str) -> Token:
     """
     plain = unicodedata.normalize("NFKC", text).lower()
     visible = "".join(one for one in plain if unicodedata.category(one)[0] not in "CZ")
-    found = re.search(rf"{_PREFIX}([a-z2-7]*)", re.sub(r"[\\>]", "", visible))
+    found = re.search(rf"{_PREFIX}([12])([a-z2-7]*)", re.sub(r"[\\>]", "", visible))
     if found is None:
         raise ConfigurationError(
-            f"this is not a token: it starts with {_PREFIX}, and is the last word that"
+            f"this is not a token: it starts with {_PREFIX}1 or {_PREFIX}2, and is the last word that"
             " `penncloud node invite` prints on a machine of the cloud"
         )
     try:
-        decoded = base64.b32decode(found[1].upper() + "=" * (-len(found[1]) % 8))
+        decoded = base64.b32decode(found[2].upper() + "=" * (-len(found[2]) % 8))
         content, checksum = decoded[:-_CHECKSUM_BYTES], decoded[-_CHECKSUM_BYTES:]
         end = _PIN_BYTES + SECRET_BYTES
         addresses = content[end:].decode()
@@ -71,7 +78,8 @@ def parse_token(text: str) -> Token:
         addresses = ""
     if not addresses or checksum != _checksum(content):
         raise ConfigurationError("the token is incomplete or mistyped: copy the whole word again")
-    return Token(tuple(addresses.split(",")), content[:_PIN_BYTES], content[_PIN_BYTES:end])
+    role = _ROLES[int(found[1]) - 1]
+    return Token(tuple(addresses.split(",")), content[:_PIN_BYTES], content[_PIN_BYTES:end], role)
 
 
 def _checksum(content: bytes) -> bytes:
@@ -109,10 +117,11 @@ class Invite(msgspec.Struct, tag="invite", frozen=True):
     password: Annotated[str, msgspec.Meta(max_length=1024)] = ""
 
 
-class Invited(msgspec.Struct, frozen=True):
+class Invited(msgspec.Struct, frozen=True, omit_defaults=True):
     invitation: InvitationInfo
     coordinators: list[str]
     pin: bytes
+    role: str = "coordinator"
 
 
 class ListInvitations(msgspec.Struct, tag="list-invitations", frozen=True):
@@ -168,6 +177,7 @@ class Checked(msgspec.Struct, frozen=True):
     nodes: list[NodeInfo]
     unreachable: list[int]
     configuration: bytes
+    store: Store = Store()
 
 
 class Admit(msgspec.Struct, tag="admit", frozen=True):
@@ -180,13 +190,15 @@ class Admit(msgspec.Struct, tag="admit", frozen=True):
 
 
 class Admitted(msgspec.Struct, frozen=True):
-    """`certificates` are in the order of the keys."""
+    """`certificates` are in the order of the keys. Only clouds in PostgreSQL send the last two."""
 
     machine: int
     coordinators: list[str]
     configuration: bytes
     roots: bytes
     certificates: list[bytes]
+    records_key: bytes = b""
+    authority: dict[str, bytes] = {}
 
 
 class Withdraw(msgspec.Struct, tag="withdraw", frozen=True):
@@ -215,7 +227,7 @@ class Certified(msgspec.Struct, frozen=True):
 
 
 class FetchAuthority(msgspec.Struct, tag="fetch-authority", frozen=True):
-    """Call between coordinators; the answer is AuthorityFiles."""
+    """Call between the servers that keep the authority; the answer is AuthorityFiles."""
 
 
 class AuthorityFiles(msgspec.Struct, frozen=True):
@@ -223,7 +235,7 @@ class AuthorityFiles(msgspec.Struct, frozen=True):
 
 
 class RefreshAuthority(msgspec.Struct, tag="refresh-authority", frozen=True):
-    """Call, during a rotation: copy the authority of the coordinator `source`; the answer is Done.
+    """Call, during a rotation: copy the authority of the server `source`; the answer is Done.
 
     Errors: CONFLICT.
     """

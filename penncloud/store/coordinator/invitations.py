@@ -6,12 +6,13 @@ number are one change.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
 import msgspec
 
+from penncloud.platform.tls import PeerName
 from penncloud.platform.tls.removed_machines import Removals, machine_number
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.admission_messages import InvitationInfo, digest_of
@@ -82,6 +83,13 @@ class Invitations(msgspec.Struct):
                     raise CallFailed("USED", f"machine-{one.machine} has already used this token")
                 del self.by_digest[digest]
 
+    def unused_of(self, creator: str, now: float) -> list[str]:
+        """Return the ids of a user's invitations that a machine can still use."""
+        found = map(self.describe, self.by_digest)
+        return [
+            one.id for one in found if one.by == creator and not one.machine and now < one.expires
+        ]
+
     def describe(self, digest: str) -> InvitationInfo:
         one = self.by_digest[digest]
         machine = f"machine-{one.machine}" if one.machine else ""
@@ -140,14 +148,29 @@ class Invitations(msgspec.Struct):
 
 def removals_in(state: State) -> Removals:
     """Return the removed machines in a coordinator's state."""
-    removals: Removals = dict.fromkeys(
-        _barred(state.records.get(RECORD, Record()).value), frozenset()
-    )
-    for node_id, known in state.nodes.items() if removals else ():
+    barred = _barred(state.records.get(RECORD, Record()).value)
+    if not barred:
+        return {}
+    return removals_of(barred, {name: one.node.machine for name, one in state.nodes.items()})
+
+
+def removals_of(barred: Iterable[int], machines: Mapping[str, str]) -> Removals:
+    """`machines` has the machine of each server, by its id."""
+    removals: Removals = dict.fromkeys(barred, frozenset())
+    for node_id, machine in machines.items():
         number = machine_number(node_id)
-        if number in removals and known.node.machine != f"machine-{number}":
+        if number in removals and machine != f"machine-{number}":
             removals[number] |= {node_id}
     return removals
+
+
+def tell_of_removal(caller: PeerName) -> None:
+    """Raises CallFailed."""
+    raise CallFailed(
+        "REMOVED",
+        f"machine-{machine_number(caller.id)} was removed from the cloud; to use it again, run"
+        " `penncloud join` with a new token and an empty data directory",
+    )
 
 
 @lru_cache(1)

@@ -37,7 +37,7 @@ class Survival(msgspec.Struct, frozen=True):
     some     a machine that is not in `needed`
     nothing  none of them
     copying  (not settled: data or coordinators are on their way to other machines)
-    unknown  (the data is in PostgreSQL)
+    unknown  (the data is in PostgreSQL, and no machine has joined)
     """
 
     level: Level
@@ -83,7 +83,7 @@ def _machine(name: str, nodes: list[NodeInfo]) -> Machine:
 
 def survival(view: ClusterView) -> Survival:
     """Return what the cloud survives at the moment of the view."""
-    if not view.coordinators:
+    if not view.coordinators and sum(node.role == "agent" for node in view.nodes) < 2:
         return Survival("unknown", "The data is in PostgreSQL, which decides what it survives.")
     machines = by_machine(view.nodes)
     running = [one.name for one in machines if one.state != "dead"]
@@ -91,6 +91,9 @@ def survival(view: ClusterView) -> Survival:
     prefix = f"{_listed(dead, 'and')} {'is' if len(dead) == 1 else 'are'} down. " if dead else ""
     live = {node.id: machine_of(node) for node in view.nodes if node.state != "dead"}
     needed = tuple(name for name in running if not _works_without(name, view, live))
+    spare = [name for name in running if name not in needed]
+    if not view.coordinators:
+        return _survival_with_database(prefix, needed, spare)
     if not view.tablets or any(tablet.state == "unavailable" for tablet in view.tablets):
         return Survival("nothing", f"{prefix}Some data is not available now.", needed)
     if waiting := _waiting_for(view, live):
@@ -98,13 +101,24 @@ def survival(view: ClusterView) -> Survival:
         return Survival("copying", prefix + text, needed)
     if not needed:
         return Survival("any", f"{prefix}The cloud survives the loss of any one machine.")
-    spare = [name for name in running if name not in needed]
     text = _what_is_needed(needed, spare)
     if len(running) < 3:
         text += " With three running machines it can survive the loss of any one."
     else:
         text += f" {_why_needed(needed[0], view, live)}"
     return Survival("some" if spare else "nothing", prefix + text, needed)
+
+
+def _survival_with_database(prefix: str, needed: tuple[str, ...], spare: Sequence[str]) -> Survival:
+    if needed:
+        return Survival(
+            "some" if spare else "nothing", prefix + _what_is_needed(needed, spare), needed
+        )
+    if not spare:
+        return Survival("nothing", prefix.strip())
+    return Survival(
+        "any", f"{prefix}The cloud survives the loss of any one machine, if PostgreSQL does."
+    )
 
 
 def removal_hints(view: ClusterView) -> list[str]:
@@ -137,7 +151,7 @@ def _why_needed(machine: str, view: ClusterView, live: Mapping[str, str]) -> str
     if any(not left & _usable(tablet) for tablet in view.tablets):
         return f"{machine} has the only copy of some data."
     voters = set(view.voters or (one.id for one in view.coordinators if one.role != "learner"))
-    if 2 * len(voters & left) <= len(voters):
+    if view.coordinators and 2 * len(voters & left) <= len(voters):
         return f"Without {machine}, too few coordinators are left."
     for role in _SERVING_ROLES:
         servers = {node.id for node in view.nodes if node.role == role}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from prometheus_client import CollectorRegistry
@@ -20,7 +21,7 @@ from penncloud.platform.tls import ANY_ROLE
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 from penncloud.rpc.registration import identity, new_incarnation
 from penncloud.rpc.server import RpcServerFactory
-from penncloud.store.coordinator.admission import Admissions
+from penncloud.store.coordinator.admission import Admissions, GroupMembers
 from penncloud.store.coordinator.api import CoordinatorApi
 from penncloud.store.coordinator.assignments import Assignments
 from penncloud.store.coordinator.group import CoordinatorGroup
@@ -31,7 +32,7 @@ from penncloud.store.coordinator.raft_store import RaftStore, RaftStoreDamaged
 from penncloud.store.coordinator.records_api import CoordinatorRecords
 from penncloud.store.coordinator.seating import Seating
 from penncloud.store.coordinator.servers import Servers
-from penncloud.store.coordinator.shared_authority import SharedAuthority
+from penncloud.store.coordinator.shared_authority import SharedAuthority, fetch_from_peer
 from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
 from penncloud.store.coordinator.view import ClusterMetrics, ViewBuilder
@@ -82,14 +83,16 @@ class CoordinatorNode:
             on_change=self._on_change,
             compact_bytes=role.raft_log_bytes,
         )
-        self._authority = SharedAuthority(environment, cluster.tls_dir, self._peers)
+        self._authority = SharedAuthority(
+            environment, cluster.tls_dir, partial(fetch_from_peer, self._peers)
+        )
         self.group = CoordinatorGroup(
             environment,
             cluster,
             self._store,
             self.raft,
             self._peers,
-            prepare=self._authority.obtain,
+            prepare=lambda: self._authority.obtain(peer.id for peer in self._peers.statuses()),
             plan=self._plan_group,
         )
         self.records = CoordinatorRecords(environment, self.raft, self._peers)
@@ -117,10 +120,12 @@ class CoordinatorNode:
         )
         self._admissions = Admissions(
             environment,
-            self.raft,
+            GroupMembers(
+                self.raft, lambda: self.view_builder().nodes(environment.reactor.seconds())
+            ),
             self.records,
             self._authority,
-            lambda: self.view_builder().nodes(environment.reactor.seconds()),
+            store=cluster.store,
         )
         self._text = TextFactory(environment.reactor, self.raft.read_barrier, self._locate)
         self._rpc: RpcServerFactory | None = None
@@ -148,7 +153,7 @@ class CoordinatorNode:
         calls = Calls()
         for part in (self._servers, self.group, self._api, self._seating, self.records):
             part.serve(calls)
-        self._authority.serve(calls)
+        self._authority.serve(calls, "coordinator")
         self._admissions.serve(calls)
         self._rpc = RpcServerFactory(environment, calls, hooks=Hooks(closed=self._disconnected))
         switch = SharedPortFactory(

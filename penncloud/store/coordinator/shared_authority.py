@@ -2,10 +2,12 @@
 
 Its keys are files in `tls_dir/authority`, and go only from coordinator to coordinator. A new coordinator
 fetches them before it asks to join the group. So every member has them, and any majority can admit machines.
+With PostgreSQL, each machine gets a copy when it joins, and its agent keeps it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Final
 
@@ -27,18 +29,31 @@ from penncloud.store.coordinator.peers import Peers
 _FETCH_TIMEOUT_S: Final = 2.0
 
 
+async def fetch_from_peer(peers: Peers, source: str) -> AuthorityFiles:
+    return await peers.call(source, FetchAuthority(), AuthorityFiles, _FETCH_TIMEOUT_S)
+
+
 class SharedAuthority:
-    """This coordinator's copy. Methods raise ConfigurationError if files cannot be read or written."""
+    """This machine's copy. Methods raise ConfigurationError if files cannot be read or written.
+
+    `fetch` calls the server with an id.
+    """
 
     log = Logger()
 
-    def __init__(self, environment: Environment, tls_dir: str, peers: Peers) -> None:
+    def __init__(
+        self,
+        environment: Environment,
+        tls_dir: str,
+        fetch: Callable[[str], Awaitable[AuthorityFiles]],
+    ) -> None:
         self._tls = Path(tls_dir) if tls_dir else None
         self._authority = CertificateAuthority(Path(tls_dir) / "authority", environment.now)
-        self._peers = peers
+        self._fetch_from = fetch
 
-    def serve(self, calls: Calls) -> None:
-        calls.on_call(FetchAuthority, self._hand_over, ("coordinator",))
+    def serve(self, calls: Calls, role: str) -> None:
+        """Hand the authority to certificates of this role."""
+        calls.on_call(FetchAuthority, self._hand_over, (role,))
         calls.on_call(RefreshAuthority, self._refresh, (ADMIN,))
 
     @property
@@ -69,21 +84,21 @@ class SharedAuthority:
         mark_grown(self._tls)
         return authority
 
-    async def obtain(self) -> bool:
+    async def obtain(self, sources: Iterable[str]) -> bool:
         """Fetch the keys if they are missing in a grown cloud. Return False if they still are."""
         if self._tls is None or self._authority.exists or not is_grown(self._tls):
             return True
-        for peer in self._peers.statuses():
+        for source in sources:
             try:
-                await self._fetch(peer.id)
+                await self._fetch(source)
             except RpcError as error:
-                self.log.debug("no authority from {id}: {why}", id=peer.id, why=str(error))
+                self.log.debug("no authority from {id}: {why}", id=source, why=str(error))
             else:
                 return True
         return False
 
     async def _fetch(self, source: str) -> None:
-        answer = await self._peers.call(source, FetchAuthority(), AuthorityFiles, _FETCH_TIMEOUT_S)
+        answer = await self._fetch_from(source)
         if self._authority.is_ahead_of(answer.files):
             raise CallFailed("CONFLICT", "another machine has begun a rotation: continue it there")
         self._authority.adopt(answer.files)

@@ -1,0 +1,107 @@
+"""A cloud in PostgreSQL and S3 grows, is configured, and loses machines, with the usual commands."""
+
+import os
+import re
+import shutil
+from pathlib import Path
+from urllib.parse import urlencode
+
+import psycopg
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from penncloud.deploy.configuration import current_value
+from tests.disasters import disaster
+from tests.long import IS_LONG
+from tests.processes import postgres, s3_server
+from tests.processes.cluster import ROOT
+from tests.processes.machines import PASSWORD, Load, Machines
+from tests.processes.test_upgrade import LAST_RELEASE
+from tests.processes.user import User
+from tests.waiting import PATIENCE_S, wait_until
+
+FORM = {"content-type": "application/x-www-form-urlencoded"}
+SECRET = "of the smart host"
+
+
+def states(machine):
+    return {one["name"]: one["state"] for one in machine.status["machines"]}
+
+
+def secret_on(machine):
+    return current_value(machine.layout, (), "smtp", "smart_host_password")
+
+
+@disaster
+class PostgresMachinesTests(SynchronousTestCase):
+    skip = postgres.MISSING or s3_server.MISSING or None
+
+    def setUp(self):
+        variables = {**s3_server.VARIABLES, "AWS_EC2_METADATA_DISABLED": "true"}
+        self.patch(os, "environ", {**os.environ, **variables})
+        self.machines = Machines(self, namespaces=False)
+        self.url = postgres.shared_server().create_database()
+        self.options = ["--single", f"--set=store.url={self.url}"]
+
+    def sql(self, query):
+        with psycopg.connect(self.url) as connection:
+            return connection.execute(query).fetchall()
+
+    def console(self, machine):
+        admin = User(machine.url, "admin", timeout_s=PATIENCE_S)
+        admin.log_in(PASSWORD)
+        return admin
+
+    def invite_on_page(self, admin, password):
+        body = urlencode({"csrf": admin.csrf, "password": password}).encode()
+        return admin.request("POST", "/admin/add-machine", [body], FORM).body.decode()
+
+    def test_the_second_machine_replaces_the_first(self):
+        bucket = s3_server.shared_server().create_bucket("machines")
+        first = self.machines.up(*self.options, f"--set=store.blobs={bucket}")
+        first.run("node", "password", stdin="for adding machines")
+        admin = self.console(first)
+        self.assertIn("is not the password for adding", self.invite_on_page(admin, "wrong"))
+        token = re.search(r"pcjoin\w+", self.invite_on_page(admin, "for adding machines"))[0]
+        second = self.machines.new()
+        self.assertIn("survives the loss of any one", second.join(token, *second.options))
+        load = Load(self, [first, second])
+
+        second.run("settings", "--secret=smtp.smart_host_password", stdin=SECRET)
+        self.assertEqual([secret_on(first), secret_on(second)], [SECRET] * 2)
+        self.assertIn(b"smtp.smart_host_password", admin.get("/admin/settings"))
+        self.assertEqual(self.sql(f"select 1 from cells where value like '%{SECRET}%'"), [])
+
+        first.kill_all()
+        self.assertTrue(self.sql("delete from cells where col = 'configuration' returning 1"))
+        wait_until(lambda: states(second)["machine-1"] == "dead", "it looks alive", PATIENCE_S)
+        self.assertIn("passwords of the database", second.run("node", "remove", "machine-1"))
+        self.assertIn("machine-1 was removed", first.run("up", "--detach", expect=2))
+        self.assertFalse(first.layout.authority.exists())
+        load.goes_on()
+
+        third = self.machines.join(second)
+        self.assertEqual(secret_on(third), SECRET)
+        third.run("ca", "rotate")
+        second.run("node", "leave", "--yes")
+        self.assertEqual(states(third), {"machine-3": "live"})
+        load.check(third)
+
+    def test_a_cloud_of_the_last_release_grows_and_keeps_its_confirmed_plan(self):
+        if not IS_LONG:
+            raise SkipTest("runs with --long")
+        release = Path(self.mktemp()).absolute()
+        shutil.unpack_archive(LAST_RELEASE, release)
+        shutil.copytree(ROOT / "static/vendor", release / "static/vendor")
+        old = ["env", f"PYTHONPATH={release}"]
+        first = self.machines.new()
+        options = [*first.options, *self.options, "--set=smtp.hostname=mx.test"]
+        first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=old)
+        bucket = s3_server.shared_server().create_bucket("plans")
+        first.run("backup-plan", "set", bucket, f"--key-file={release}.key", prefix=old)
+        first.stop()
+        first.run("up", "--detach", f"--timeout={PATIENCE_S}")
+        second = self.machines.join(first)
+        self.assertIn("smtp.hostname = mx.test", second.run("settings"))
+        first.run("node", "leave", "--yes")
+        second.run("backup-plan", "run", "--now", "--check")
+        self.assertNotIn("confirm", second.run("backup-plan", "show"))
