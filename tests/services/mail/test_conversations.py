@@ -130,6 +130,17 @@ class ListTests(ConversationsCase):
         self.assertEqual(await self.rows(), [("a", 31, 1)])
         await self.check_all()
 
+    async def test_lists_leave_a_mass_change_to_the_job(self):
+        await self.add(*range(1210))
+        await self.assertFailure(Deferred.fromCoroutine(self.page()), NotGroupedYet)
+        await self.world.run_jobs(0)
+        await self.box.editor.move("inbox", range(11, 1211), "archive")
+        before = dict(self.world.table.rows()[b"mail-index/bob"])
+        await self.assertFailure(Deferred.fromCoroutine(self.page()), NotGroupedYet)
+        self.assertTrue(dict(self.world.table.rows()[b"mail-index/bob"]) == before)
+        await self.world.run_jobs(0)
+        self.assertEqual(len(await self.rows()), 10)
+
     async def test_upkeep_continues_an_index_but_begins_none(self):
         self.patch(conversations, "MAX_GROUPED_AT_ONCE", 5)
         await self.add("a")

@@ -47,7 +47,7 @@ from penncloud.services.mail.mailbox.cells import (
 )
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
-from penncloud.store.table import Conflict, SubOperation
+from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 
 NEWEST_MEMBERS: Final = 6
 # Operations of a step, and the most that a message needs if it is added or removed, and if it is marked.
@@ -178,6 +178,10 @@ class _Step:
     threads: set[str] = field(factory=set)  # of these messages
 
 
+class _TooManyChanges(Exception):
+    """The caller would not reach the end of the log."""
+
+
 class ConversationIndex:
     """The index of one mailbox. `folders` are always all of its folders, from one `overview`."""
 
@@ -223,18 +227,33 @@ class ConversationIndex:
         await self._row.put(_STATE, Progress())
 
     async def update(
-        self, folders: Sequence[FolderStatus], wanted: Sequence[FolderStatus], max_steps: int
+        self,
+        folders: Sequence[FolderStatus],
+        wanted: Sequence[FolderStatus],
+        max_steps: int,
+        *,
+        may_give_up: bool = False,
     ) -> bool:
-        """Apply the log, and add the new messages of the `wanted` folders. Return whether it is done."""
+        """Apply the log, and add the new messages of the `wanted` folders. Return whether it is done.
+
+        With `may_give_up`, no step is made if the log obviously needs more than `max_steps`.
+        """
         pace = Pace(self._mailbox.environment, free_steps=1)
+        room = max_steps * _OPERATIONS if may_give_up else None
         for _ in range(max_steps):
             await pace.step()
             with suppress(Conflict):  # Another server has made this step.
-                if await self._step(folders, wanted):
-                    return True
+                try:
+                    if await self._step(folders, wanted, room):
+                        return True
+                except _TooManyChanges:
+                    break
+            room = None
         return False
 
-    async def _step(self, folders: Sequence[FolderStatus], wanted: Sequence[FolderStatus]) -> bool:
+    async def _step(
+        self, folders: Sequence[FolderStatus], wanted: Sequence[FolderStatus], room: int | None
+    ) -> bool:
         state = await self._row.read(_STATE)
         old = new = state.value or Progress()
         operations: list[SubOperation] = []
@@ -246,6 +265,10 @@ class ConversationIndex:
             step = _Step(old.version, last_uids)
             try:
                 log = await CHANGES.read(self._mailbox.row, old.version, MESSAGES_PER_STEP)
+                if log.more and room is not None:
+                    ahead = await CHANGES.read(self._mailbox.row, old.version, PAGE_CELLS)
+                    if sum([_room_for(each.value) for each in ahead]) > room:
+                        raise _TooManyChanges
             except LogExpired:
                 new = Progress()
             else:
@@ -273,7 +296,7 @@ class ConversationIndex:
         has_more = log.more
         for logged in log:
             change = logged.value
-            needed = _PER_MARKED * len(change.changed) + _PER_MOVED * len(change.deleted)
+            needed = _room_for(change)
             # One change always fits, because its own mutation needed more operations.
             if needed > step.room:
                 has_more = True
@@ -368,6 +391,10 @@ class ConversationIndex:
 def _created(folders: Sequence[FolderStatus]) -> int:
     """Return `Progress.created`, which is never 0."""
     return next(each.folder.created for each in folders if each.folder.id == INBOX) + 1
+
+
+def _room_for(change: Change) -> int:
+    return _PER_MARKED * len(change.changed) + _PER_MOVED * len(change.deleted)
 
 
 def _modseq(folders: Sequence[FolderStatus]) -> int:

@@ -187,8 +187,11 @@ class Conversations:
         is_current = order.progress.has_log(folders) and not any(
             map(order.progress.missing, wanted)
         )
+        # After a mass change, these steps would not be enough. So the job makes all of them.
         with suppress(StorageFull):
-            if not is_current and await self._index.update(folders, wanted, steps):
+            if not is_current and await self._index.update(
+                folders, wanted, steps, may_give_up=True
+            ):
                 order, is_current = await self._index.page(folder_id, before, limit), True
             if leaves_work or not is_current:
                 await self._request_job()
