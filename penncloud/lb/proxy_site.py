@@ -20,6 +20,7 @@ from penncloud.platform.direct_http import Client, DirectFrontend
 from penncloud.platform.http_head import Fields, Head
 from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest, ClientSite
 from penncloud.platform.timeouts import Timeout
+from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 
 
@@ -40,7 +41,8 @@ class ProxySite(ClientSite):
 
     def _choose(self, head: Head) -> NodeInfo | None:
         """Return the frontend for a request, or None if the balancer answers it."""
-        if head.target.partition(b"?")[0] == b"/healthz" or not self.proxy.frontends.available:
+        is_own = head.target.partition(b"?")[0] == b"/healthz" and head.target != SERVING_TARGET
+        if is_own or not self.proxy.frontends.available:
             return None
         try:
             requested_host(head)

@@ -25,7 +25,7 @@ from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import ClientChannel, ClientRequest, ClientSite
-from penncloud.rpc.registration import PROBE_AGENT
+from penncloud.rpc.registration import PROBE_AGENT, SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 
 # Seconds after which a client may try again. A frontend that was restarted is ready by then.
@@ -155,7 +155,8 @@ class Balancer(Resource):
         _set_common_headers(request)
         try:
             host = requested_host(request.head)
-            if request.path == b"/healthz":
+            lacks_frontend = request.uri == SERVING_TARGET and not self._frontends.available
+            if request.path == b"/healthz" and not lacks_frontend:
                 self.count("health")
                 request.setHeader(b"content-type", b"text/plain; charset=utf-8")
                 return b"ok\n"

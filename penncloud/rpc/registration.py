@@ -43,6 +43,8 @@ BALANCER_HOST_HEADER: Final = b"x-penncloud-balancer-host"
 CERTIFICATE_PATH: Final = "/balancer/certificate"
 # User-Agent of the requests with which `up` waits for the cloud. Balancers count them as health checks.
 PROBE_AGENT: Final = b"penncloud-probe"
+# A frontend answers "ok" to this if it can read from the store. Balancers of 0.4 answer it themselves.
+SERVING_TARGET: Final = b"/healthz?store"
 _RANDOM_BITS: Final = 10
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import AccountChanged, BadName, NameTaken
 from penncloud.services.identity.invitations import InvalidInvitation
@@ -12,12 +13,14 @@ from penncloud.services.identity.logins.app_passwords import TooManyPasswords
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.joining.recovery import BadRecoveryAddress
+from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other, send_download
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path
 
+_PROBE_DEADLINE_S: Final = 2.0
 # Confirmations on the account page.
 _DONE: Final = {
     "password-changed": "Password changed. All other devices have been logged out.",
@@ -34,9 +37,15 @@ class AccountPages(LoginSteps):
         """Return the user name as JSON. Scripts and programs use this to check the login."""
         return json_response(request, {"name": request.login.name})
 
-    def healthz(self, request: WebRequest) -> bytes:
+    async def healthz(self, request: WebRequest) -> bytes:
         """Respond while the reactor runs, also if the store is unavailable."""
         request.setHeader(b"content-type", b"text/plain; charset=utf-8")
+        if request.uri == SERVING_TARGET:
+            try:
+                await self._cloud.migrations.version(_PROBE_DEADLINE_S)
+            except (Unavailable, StorageFailed):
+                # Not status 503, which the graphs would show as a failed request of a user.
+                return b"the store does not answer\n"
         return b"ok\n"
 
     async def login_form(self, request: WebRequest) -> bytes:

@@ -23,7 +23,7 @@ from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.metrics import WAIT_BOUNDS_MS
 from penncloud.platform.supervisor import GRACE_S
-from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER
+from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER, SERVING_TARGET
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -194,6 +194,8 @@ class WebSite(ClientSite, DirectFrontend):
 
     def response_ended(self, request: WebRequest) -> None:
         """Update the metrics, and log slow requests."""
+        if request.uri == SERVING_TARGET:
+            return
         method = request.method if request.method in _METHODS else b"other"
         self._requests(method.decode(), int(request.code)).inc()
         self._sent.inc(max(0, request.sentLength))
