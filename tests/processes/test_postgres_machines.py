@@ -1,5 +1,6 @@
 """A cloud in PostgreSQL and S3 grows, is configured, and loses machines, with the usual commands."""
 
+import json
 import os
 import re
 import shutil
@@ -98,10 +99,15 @@ class PostgresMachinesTests(SynchronousTestCase):
         first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=old)
         bucket = s3_server.shared_server().create_bucket("plans")
         first.run("backup-plan", "set", bucket, f"--key-file={release}.key", prefix=old)
+        wait_until(
+            lambda: json.loads(first.run("backup-plan", "show", "--json", prefix=old))["check"],
+            "no backup is checked",
+            PATIENCE_S,
+        )
         first.stop()
         first.run("up", "--detach", f"--timeout={PATIENCE_S}")
         second = self.machines.join(first)
         self.assertIn("smtp.hostname = mx.test", second.run("settings"))
         first.run("node", "leave", "--yes")
         second.run("backup-plan", "run", "--now", "--check")
-        self.assertNotIn("confirm", second.run("backup-plan", "show"))
+        self.assertEqual(len(json.loads(second.run("backup-plan", "show", "--json"))["backups"]), 2)

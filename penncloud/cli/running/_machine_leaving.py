@@ -27,9 +27,11 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
+from penncloud.cli.running._running import print_line
 from penncloud.deploy import machine_removal as removal
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
+from penncloud.deploy.hand_over import hand_over
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import lock_directory
 from penncloud.deploy.systemd_units import enabled_unit
@@ -163,7 +165,9 @@ async def _move_away(
         return "Moving the coordinator" if is_member else ""
 
     await wait_for_view(environment, coordinators, moving, arguments.wait_timeout)
-    _stop(Layout.at(arguments.data), disable=True)
+    layout = Layout.at(arguments.data)
+    async with hand_over(environment, layout, coordinators, "it is leaving", print_line):
+        _stop(layout, disable=True)
 
     def stopping(view: ClusterView) -> str:
         nodes = removal.nodes_of(view, machine)
