@@ -51,7 +51,7 @@ class _CompiledTemplates(FileSystemBytecodeCache):
 
 
 rendering._read_template = cache(rendering._read_template)
-rendering.Templates = partial(rendering.Templates, bytecode_cache=_CompiledTemplates())
+rendering._Templates = partial(rendering._Templates, bytecode_cache=_CompiledTemplates())
 # The static files have some megabytes, which each frontend would read and hash again.
 web_server.Statics = cache(web_server.Statics)
 _COMPILED_MAPS: dict[tuple[str, ...], MatchingMap] = {}
