@@ -26,7 +26,7 @@ from twisted.web.resource import Resource
 from twisted.web.server import Request, Site
 
 from penncloud.platform.libraries import outdated_libraries
-from penncloud.platform.resources import version
+from penncloud.platform.releases import own_release
 
 # The buckets of `penncloud_http_wait_seconds`. The stored history of the graphs has them, too.
 WAIT_BOUNDS_MS: Final = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000)
@@ -40,7 +40,10 @@ def process_registry(now: Callable[[], float]) -> CollectorRegistry:
     start = Gauge("penncloud_start_seconds", "When the counters were 0.", registry=registry)
     start.set(now())
     info = Info("penncloud_build", "The running program.", registry=registry)
-    info.info({"version": version()})
+    release = own_release()
+    info.info({"version": release.version})
+    date = Gauge("penncloud_release_seconds", "Date of the release.", ["build"], registry=registry)
+    date.labels(release.build).set(release.date)
     # Read once, because a process keeps its libraries until it restarts.
     outdated = outdated_libraries(sys.path)
     text = "Libraries that are older than the tested versions."

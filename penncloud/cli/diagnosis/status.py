@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import argparse
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from penncloud.cli._cluster import add_cluster_options, with_directory
 from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
+from penncloud.platform.environment import Environment
+from penncloud.platform.releases import Release
 from penncloud.rpc.endpoints import address_text
+from penncloud.services.health.releases import read_releases
 from penncloud.store.client.directory import (
     ClusterView,
     NodeInfo,
@@ -32,23 +35,28 @@ def add_to(commands: Any) -> None:
         "status",
         "show servers, tablets, machines, and what the cloud survives",
         lambda arguments: with_directory(
-            arguments, lambda directory, _: show(directory, arguments)
+            arguments, lambda directory, environment: show(directory, arguments, environment)
         ),
     )
     add_json_option(parser)
     add_cluster_options(parser)
 
 
-async def show(directory: ServerDirectory, arguments: argparse.Namespace) -> int:
+async def show(
+    directory: ServerDirectory, arguments: argparse.Namespace, environment: Environment
+) -> int:
     view = await directory.view()
+    releases, now = await read_releases(environment, view.nodes), environment.now()
     if arguments.json:
-        print(format_json(**as_document(view)))
+        print(format_json(**as_document(view, releases, now)))
     else:
-        print(as_text(view))
+        print(as_text(view, releases, now))
     return DONE
 
 
-def as_document(view: ClusterView) -> dict[str, object]:
+def as_document(
+    view: ClusterView, releases: Mapping[str, Release] = {}, now: float = 0
+) -> dict[str, object]:
     """Return the JSON document, whose keys scripts rely on."""
     survives = survival(view)
     return {
@@ -61,6 +69,7 @@ def as_document(view: ClusterView) -> dict[str, object]:
                 "state": machine.state,
                 "copies": _copies(machine, view),
                 "servers": [node.id for node in machine.nodes],
+                "release": _release_document(releases.get(machine.name), now),
             }
             for machine in by_machine(view.nodes)
         ],
@@ -110,20 +119,28 @@ def as_document(view: ClusterView) -> dict[str, object]:
     }
 
 
+def _release_document(release: Release | None, now: float) -> dict[str, object] | None:
+    if release is None:
+        return None
+    return {"version": release.version, "build": release.build, "age_days": release.age_days(now)}
+
+
 def _copies(machine: Machine, view: ClusterView) -> int:
     """Return the number of up-to-date copies of tablets on a machine."""
     servers = {node.id for node in machine.nodes}
     return sum(len(servers.intersection(tablet.members)) for tablet in view.tablets)
 
 
-def _machines_text(view: ClusterView) -> str:
+def _machines_text(view: ClusterView, releases: Mapping[str, Release], now: float) -> str:
     machines = by_machine(view.nodes)
     rows = [
         (one.name, one.host, one.state, _copies(one, view), " ".join(node.id for node in one.nodes))
         for one in machines
     ]
     table = format_table(("MACHINE", "HOST", "STATE", "COPIES", "SERVERS"), rows)
-    return "\n".join([table, "", survival(view).sentence, *removal_hints(view)])
+    # Not a column: scripts take the rest of a row for its servers.
+    known = [f"Release of {name}: {each.text(now)}" for name, each in releases.items()]
+    return "\n".join([table, "", *known, survival(view).sentence, *removal_hints(view)])
 
 
 def _node_state(node: NodeInfo) -> str:
@@ -148,7 +165,7 @@ def _secondaries(tablet: TabletInfo) -> str:
     return " ".join([*names, *(f"+{learner}" for learner in tablet.learners)]) or "-"
 
 
-def as_text(view: ClusterView) -> str:
+def as_text(view: ClusterView, releases: Mapping[str, Release] = {}, now: float = 0) -> str:
     nodes = [
         (
             node.role,
@@ -184,4 +201,4 @@ def as_text(view: ClusterView) -> str:
                 ("TABLET", "RANGE", "EPOCH", "PRIMARY", "SECONDARIES", "LAG", "STATE"), tablets
             ),
         ]
-    return "\n\n".join([*parts, _machines_text(view)])
+    return "\n\n".join([*parts, _machines_text(view, releases, now)])

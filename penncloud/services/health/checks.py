@@ -22,6 +22,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http, Smtp, parse_address
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.releases import Release
 from penncloud.platform.resources import version
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
@@ -37,6 +38,7 @@ from penncloud.services.health import (
     server_findings,
 )
 from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
+from penncloud.services.health.releases import machine_releases
 from penncloud.services.health.reports import ServerReport, read_reports
 from penncloud.services.mail.authentication.dns_records import RecordChecker
 from penncloud.services.mail.feature import MailFeature
@@ -157,6 +159,11 @@ class Checks:
     async def reports(self) -> tuple[Sequence[NodeInfo], Mapping[str, ServerReport]]:
         """Return all servers, and the reports that the checks use by id. Raises Unavailable."""
         return await self._reports.get(_REPORTS_KEPT_S)
+
+    def releases(self) -> Mapping[str, Release]:
+        """Return the release of each machine that has answered the latest checks."""
+        outcome = self._reports.outcome
+        return machine_releases(*outcome) if isinstance(outcome, tuple) else {}
 
     async def _read_view(self) -> ClusterView:
         assert self._common.directory is not None

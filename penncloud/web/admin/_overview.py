@@ -29,7 +29,11 @@ class OverviewPages(ClusterPages):
     async def show(self, request: WebRequest) -> bytes:
         state = both(self._health.status(PATIENCE_S), self._known_servers(request))
         (status, servers), graphs = await both(state, self._graphs(request))
-        return self._page(request, "overview", status=status, graphs=graphs, **servers)
+        now = self._cloud.environment.now()
+        releases = {name: x.text(now) for name, x in self._health.checks.releases().items()}
+        return self._page(
+            request, "overview", status=status, graphs=graphs, releases=releases, **servers
+        )
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         """Accept a warning, or reopen it."""

@@ -5,9 +5,11 @@ import contextlib
 import io
 import json
 from collections.abc import Awaitable, Callable
+from functools import partial
 
 import msgspec
 from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import parser
@@ -22,10 +24,12 @@ from penncloud.store.client.directory import (
     TabletInfo,
     Worker,
 )
+from tests.harness.environment import environment
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
 
 Command = Callable[[ServerDirectory, argparse.Namespace], Awaitable[int]]
+show_status = partial(status.show, environment=environment(Clock()))
 
 
 class DirectoryCommandTests(SynchronousTestCase):
@@ -90,14 +94,14 @@ class DirectoryCommandTests(SynchronousTestCase):
         )
         node = NodeInfo("http", "http-1", "127.0.0.1", 8081, 5, "live", workers=workers)
         self.directory.set(node)
-        text = self.run_command(status.show, "status")
+        text = self.run_command(show_status, "status")
         self.assertIn("live, 2 workers, 1 retiring, 1 waiting", text)
-        [http_1] = json.loads(self.run_command(status.show, "status", "--json"))["nodes"]
+        [http_1] = json.loads(self.run_command(show_status, "status", "--json"))["nodes"]
         self.assertEqual(http_1["workers"][1], {"number": 1, "pid": 50, "state": "retiring"})
 
     def test_status_json(self) -> None:
         """The document has the keys that scripts rely on."""
-        document = json.loads(self.run_command(status.show, "status", "--json"))
+        document = json.loads(self.run_command(show_status, "status", "--json"))
         self.assertEqual(
             set(document), {"balanced", "nodes", "coordinators", "tablets", "machines", "survives"}
         )
@@ -150,7 +154,7 @@ class DirectoryCommandTests(SynchronousTestCase):
         first, second, storage = self.directory.current.nodes
         second = msgspec.structs.replace(second, mail="stands by for mail")
         self.directory.set(first, second, storage)
-        text = self.run_command(status.show, "status")
+        text = self.run_command(show_status, "status")
         self.assertRegex(text, r"storage +storage-1 +127\.0\.0\.1:8081 +1001 +suspected")
         self.assertRegex(text, r"http +http-1 .* live, stands by for mail\n")
         self.assertRegex(text, r"coordinator-1 +127\.0\.0\.1:8600 +7 +leader +3")

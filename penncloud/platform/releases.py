@@ -1,0 +1,65 @@
+"""Releases: their dates, and the build that this process runs."""
+
+from __future__ import annotations
+
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.resources import version
+
+# As in CHANGELOG.md. Servers up to 0.4 report only their version.
+DATES: Final = {
+    "0.1.0": "2026-11-23",
+    "0.2.0": "2026-12-17",
+    "0.3.0": "2026-12-25",
+    "0.4.0": "2026-12-27",
+}
+# `penncloud upgrade` writes this file into a virtual environment when that is complete.
+BUILD_FILE: Final = "penncloud-build"
+_DAY_S: Final = 86400
+
+
+class Release(msgspec.Struct, frozen=True):
+    """`build` is a hash of the code, or "" for an installation by hand. `date` is Unix time, or 0."""
+
+    version: str
+    build: str = ""
+    date: float = 0.0
+
+    @property
+    def name(self) -> str:
+        return f"{self.version}+{self.build}" if self.build else self.version
+
+    def age_days(self, now: float) -> int | None:
+        return max(0, int((now - self.date) // _DAY_S)) if self.date else None
+
+    def text(self, now: float) -> str:
+        """Return the name and the age, such as "0.4.0, 3 months old"."""
+        days = self.age_days(now)
+        if days is None:
+            return self.name
+        if days == 0:
+            return f"{self.name}, released today"
+        age = f"{days * 12 // 365} months" if days > 60 else f"{days} day{'s' * (days > 1)}"
+        return f"{self.name}, {age} old"
+
+
+def date_of(number: str) -> float:
+    """Return the Unix time at which a version was released, or 0."""
+    day = DATES.get(number)
+    return datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp() if day else 0.0
+
+
+def build_of(installation: Path) -> str:
+    try:
+        return (installation / BUILD_FILE).read_text("ascii", "replace").strip()
+    except OSError:
+        return ""
+
+
+def own_release() -> Release:
+    return Release(version(), build_of(Path(sys.prefix)), date_of(version()))
