@@ -35,6 +35,7 @@ _MODULES: Final = (
     "running.up",
     "running.join",
     "running.down",
+    "running.upgrade",
     "diagnosis.status",
     "diagnosis.doctor",
     "diagnosis.history",

@@ -4,6 +4,7 @@ DIR/LOCK            locked by the agent; contains its pid
 DIR/RESTORING/      exists until `penncloud restore` has made a new cloud here, and is locked while it runs
 DIR/JOINING         secret of `penncloud join`, until it has written the whole configuration
 DIR/WITHDRAWN       locked by a command while the machine is going away (`serving`)
+DIR/INSTALLATION    where `penncloud upgrade` finds its journal while the machine is stopped
 DIR/cluster.json    addresses and pids of all servers (`cluster_file`)
 DIR/tls/            certificates and keys of the servers and of the administrator
 DIR/tls/authority/  the certificate authority, mode 700
@@ -46,6 +47,10 @@ class Layout:
     @property
     def withdrawn(self) -> Path:
         return self.root / "WITHDRAWN"
+
+    @property
+    def installation(self) -> Path:
+        return self.root / "INSTALLATION"
 
     @property
     def cluster_file(self) -> Path:

@@ -17,6 +17,7 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.documentation.commands import commands, shell_lines
 from tests.documentation.generated import DOCS, PAGES
+from tests.long import IS_LONG
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S
 
@@ -203,6 +204,11 @@ class ScriptTests(SynchronousTestCase):
 
     def test_server(self) -> None:
         self.run_script("server.sh", "curl", "rsync")
+
+    def test_upgrade(self) -> None:
+        if not IS_LONG:
+            raise SkipTest("makes four installations: use --long")
+        self.run_script("upgrade.sh", "curl", "git")
 
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")

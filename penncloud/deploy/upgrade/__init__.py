@@ -1,0 +1,11 @@
+"""Upgrades one machine, for `penncloud upgrade`.
+
+procedure      the steps, and the way back
+journal        what a later command needs to go on
+conditions     decides whether the cloud can spare the machine, and has a recent backup
+observer       asks the cloud, and keeps the turn of this machine
+sources        checkouts, wheels and git URLs
+installations  the virtual environments of the releases
+runners        restart the servers with another installation, with or without systemd
+programs       runs pip, systemctl and the commands of other releases
+"""

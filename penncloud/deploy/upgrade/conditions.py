@@ -1,0 +1,91 @@
+"""Whether the cloud can spare a machine and has a recent backup, and whether a machine is back. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from penncloud.services.backups.plan.state import State, is_in_future
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.machines import by_machine, machine_of, survival
+
+# A daily backup, and the time that the next one takes.
+MAX_BACKUP_AGE_S: Final = 26 * 3600.0
+
+
+def backup_problem(state: State, now: float) -> str:
+    """Return why the latest backup is no way back, or ""."""
+    latest = state.latest
+    if latest is None:
+        return "the cloud has no backup"
+    if is_in_future(latest.at, now):
+        return f"the latest backup, {latest.name}, is dated in the future"
+    if now - latest.at > MAX_BACKUP_AGE_S:
+        return f"the latest backup is {(now - latest.at) / 3600:,.0f} hours old"
+    if state.check is not None and state.check.problem and state.check.name == latest.name:
+        return f"the latest backup, {latest.name}, is damaged"
+    return ""
+
+
+def _is_needed(view: ClusterView, machine: str) -> bool:
+    if view.coordinators:
+        return machine in survival(view).needed
+    own = {x.role for x in view.nodes if machine_of(x) == machine}
+    left = {x.role for x in view.nodes if machine_of(x) != machine and x.state == "live"}
+    return bool(own & {"lb", "http"} - left)
+
+
+def obstacle(view: ClusterView, machine: str) -> str:
+    """Return why the cloud cannot spare a machine now, or "". A pause that is inevitable is no obstacle."""
+    others = [each for each in by_machine(view.nodes) if each.name != machine]
+    survives = survival(view)
+    if others and survives.level == "copying":
+        return survives.sentence
+    if not _is_needed(view, machine):
+        return ""
+    if down := [each.name for each in others if each.state != "live"]:
+        return f"Servers on {', '.join(down)} are down."
+    if len(others) < 2:
+        return ""
+    return survives.sentence if view.coordinators else "No other machine serves pages."
+
+
+def expected_pause(view: ClusterView, machine: str) -> str:
+    """Return a sentence about what users notice of a restart."""
+    if not _is_needed(view, machine):
+        return f"The cloud goes on without {machine}; requests can pause for a few seconds."
+    is_alone = len(by_machine(view.nodes)) == 1
+    cause = "This is the only machine" if is_alone else f"The cloud needs {machine}"
+    return (
+        f"{cause}, so the cloud is unavailable while it restarts, usually for less than a minute."
+        " Nobody is logged out, and other mail servers try again."
+    )
+
+
+def start_of(node: NodeInfo) -> str:
+    """Return a text that changes when a server restarts."""
+    return f"{node.pid}/{node.incarnation}"
+
+
+def missing_servers(view: ClusterView, before: Mapping[str, str]) -> list[str]:
+    """Return the servers that do not run again. `before` has the `start_of` each by id."""
+    nodes = {node.id: node for node in view.nodes}
+    return [
+        name
+        for name, start in before.items()
+        # The cloud moves the coordinator of a machine that is away for long.
+        if (name not in nodes and not name.startswith("coordinator-"))
+        or (name in nodes and (nodes[name].state == "dead" or start_of(nodes[name]) == start))
+    ]
+
+
+def next_step(view: ClusterView, upgraded: Collection[str]) -> str:
+    """Return what an administrator has to do when these machines have the new release."""
+    left = [f"{x.name} ({x.host})" for x in by_machine(view.nodes) if x.name not in upgraded]
+    if left:
+        order = ", one after the other" if len(left) > 1 else ""
+        return f"Next, run the same command on {', '.join(left)}{order}."
+    return (
+        "All machines are upgraded. Next, run `penncloud doctor`, and follow the notes for your"
+        " earlier version in docs/running/upgrade.md."
+    )

@@ -1,0 +1,83 @@
+"""What an upgrade writes down before it restarts a machine, so that it can go on or back after a crash.
+
+The file is beside the installations, because it names programs that root runs, and the servers' user can
+write the data directory. Functions raise ConfigurationError and OSError.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.upgrade.runners import Runner
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import as_owner_of, replace_file
+
+
+class Switch(msgspec.Struct, frozen=True):
+    """A machine before it was restarted with the installation `new`. The next release reads this, too.
+
+    servers: `conditions.start_of` each running server, by id.
+    settings: the files in `etc`, to which the new release may add keys that the old one refuses.
+    """
+
+    runner: Runner
+    new: str
+    source: str
+    machine: str
+    servers: dict[str, str]
+    data_version: int
+    backup: str
+    settings: dict[str, bytes]
+    has_failed: bool = False
+
+
+class Journal:
+    """The journal of a data directory or configuration file `place`. Several may share `directory`."""
+
+    def __init__(self, directory: Path, place: Path) -> None:
+        name = hashlib.sha256(bytes(place.resolve())).hexdigest()[:16]
+        self._path = directory / f"journal-{name}.json"
+
+    def read(self) -> Switch | None:
+        return _read(self._path) if self._path.exists() else None
+
+    def write(self, switch: Switch) -> None:
+        replace_file(self._path, msgspec.json.encode(switch), 0o600)
+
+    def remove(self) -> None:
+        self._path.unlink(missing_ok=True)
+
+    def needed_installations(self) -> list[Path]:
+        """Return the installations of all upgrades that have not ended."""
+        switches = map(_read, self._path.parent.glob("journal-*.json"))
+        return [Path(path) for each in switches for path in (each.new, each.runner.installation)]
+
+
+def _read(path: Path) -> Switch:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Switch)
+    except msgspec.MsgspecError as error:
+        raise ConfigurationError(f"{path} is damaged: delete it, and start the machine") from error
+
+
+def read_settings(layout: Layout | None) -> dict[str, bytes]:
+    if layout is None:
+        return {}
+    with as_owner_of(layout.root):
+        files = [*layout.etc.glob("*.toml"), *layout.etc.glob("cloud.json")]
+        return {each.name: each.read_bytes() for each in files}
+
+
+def restore_settings(layout: Layout | None, settings: Mapping[str, bytes]) -> None:
+    """Write the files back, except those of servers that have been removed since."""
+    if layout is None:
+        return
+    with as_owner_of(layout.root):
+        for name, content in settings.items():
+            if (layout.etc / name).exists():
+                replace_file(layout.etc / name, content, 0o600)

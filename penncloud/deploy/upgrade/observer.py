@@ -1,0 +1,125 @@
+"""The cloud as an upgrade sees it: its state, the turn of this machine, and whether the machine serves."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
+from typing import Final
+
+import msgspec
+
+from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.configuration import read_topology
+from penncloud.deploy.hand_over import hand_over
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.serving import probe, public_ports
+from penncloud.deploy.upgrade.conditions import missing_servers
+from penncloud.deploy.upgrade.programs import UpgradeFailed
+from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.common import Common
+from penncloud.services.health.reports import read_reports
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.records import update_record
+from penncloud.store.table import Unavailable
+
+TURN_RECORD: Final = "upgrade"
+_READ_S: Final = 3.0
+
+
+class _Turn(msgspec.Struct, frozen=True):
+    """The machine that is being upgraded. If its command is killed, others wait `until` this Unix time."""
+
+    machine: str = ""
+    until: float = 0.0
+
+
+def _decode_turn(value: bytes) -> _Turn:
+    return msgspec.json.decode(value or b"{}", type=_Turn)
+
+
+class Observer:
+    """`ids` are the servers of this machine. One that is configured by hand has no `layout`."""
+
+    def __init__(
+        self,
+        common: Common,
+        cloud: CloudAccess,
+        ids: Collection[str],
+        layout: Layout | None,
+        report: Callable[[str], None],
+    ) -> None:
+        self.common = common
+        self.cloud = cloud
+        self.layout = layout
+        self._ids = ids
+        self._report = report
+        self._environment = common.environment
+        self._data_version = 0
+
+    def own_servers(self, view: ClusterView) -> list[NodeInfo]:
+        """Return the running servers of this machine."""
+        return [node for node in view.nodes if node.id in self._ids and node.state != "dead"]
+
+    async def data_version(self) -> int:
+        """Return the highest version to which a conversion is known to have begun."""
+        with suppress(PennCloudError):
+            self._data_version = (await self.common.migrations.version(_READ_S)).begun
+        return self._data_version
+
+    async def problem(self, before: Mapping[str, str]) -> str:
+        """Return why this machine does not serve, or "". See `missing_servers` for `before`."""
+        try:
+            view = await self.cloud.view()
+            await self.data_version()  # The store may not answer later.
+            if missing := missing_servers(view, before):
+                return f"not running: {', '.join(missing)}"
+            nodes = [node for node in view.nodes if node.id in before]
+            for each in await read_reports(self._environment, nodes):
+                if each.error or each.not_ready:
+                    return f"{each.id}: {each.error or each.not_ready}"
+            return await self._probe()
+        except PennCloudError as error:
+            return str(error)
+
+    async def _probe(self) -> str:
+        if self.layout is None or (topology := read_topology(self.layout)) is None:
+            return ""
+        host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(topology.host, topology.host)
+        return await probe(self._environment.reactor, host, public_ports(self.layout))
+
+    def handed_over(self) -> AbstractAsyncContextManager[None]:
+        if self.layout is None:
+            return nullcontext()
+        reason = "it is being upgraded"
+        return hand_over(self._environment, self.layout, self.cloud, reason, self._report)
+
+    @asynccontextmanager
+    async def turn(self, machine: str, duration_s: float) -> AsyncIterator[None]:
+        """Keep other machines from being upgraded. Raises UpgradeFailed, Unavailable."""
+        now = self._environment.now()
+
+        def take(value: bytes) -> bytes:
+            turn = _decode_turn(value)
+            if turn.machine != machine and turn.until > now:
+                raise UpgradeFailed(
+                    f"{turn.machine} is being upgraded: wait until that is done. If its command was"
+                    f" killed, repeat it there, or wait {math.ceil((turn.until - now) / 60)} minutes"
+                )
+            return msgspec.json.encode(_Turn(machine, now + duration_s))
+
+        try:
+            await update_record(self.cloud, TURN_RECORD, take)
+        except CallFailed:  # 0.4 has no records in PostgreSQL.
+            self._report("Upgrade no other machine meanwhile: this cloud cannot check that.")
+        try:
+            yield
+        finally:
+            await self.end_turn(machine)
+
+    async def end_turn(self, machine: str) -> None:
+        with suppress(CallFailed, Unavailable):
+            await update_record(
+                self.cloud, TURN_RECORD, lambda x: b"" if _decode_turn(x).machine == machine else x
+            )

@@ -1,0 +1,250 @@
+"""The steps of an upgrade: check, install, hand over, switch, verify, and go back if that fails.
+
+Nothing that runs is changed before the journal is written. From then on, the upgrade must not be cancelled.
+If it is killed, the next one finds the journal and goes on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+from twisted.internet.task import deferLater
+
+from penncloud.deploy.upgrade import conditions
+from penncloud.deploy.upgrade.installations import Installations, release_of
+from penncloud.deploy.upgrade.journal import Journal, Switch, read_settings, restore_settings
+from penncloud.deploy.upgrade.observer import Observer
+from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
+from penncloud.deploy.upgrade.runners import Runner
+from penncloud.deploy.upgrade.sources import Source
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.backups.plan.plans import BackupPlans
+from penncloud.store.client.directory import ClusterView
+from penncloud.store.coordinator.machines import machine_of, survival
+from penncloud.store.table import Unavailable
+
+# A release has started when it has served for this long.
+STEADY_S: Final = 5.0
+MAX_CRASHES: Final = 3
+# The length of a turn, without the times for starting.
+TURN_S: Final = 1800.0
+_POLL_S: Final = 1.0
+
+
+@frozen
+class Choices:
+    """`actor` is for the audit log. `timeout_s` is the time that a release has to start."""
+
+    actor: str
+    timeout_s: float
+    without_backup: bool = False
+    force: bool = False
+
+
+class Upgrade:
+    """The upgrade of a machine. The caller has locked the directory of its installations."""
+
+    def __init__(
+        self,
+        observer: Observer,
+        installations: Installations,
+        journal: Journal,
+        *,
+        programs: Programs,
+        choices: Choices,
+        report: Callable[[str], None],
+    ) -> None:
+        self._observer = observer
+        self._installations = installations
+        self._journal = journal
+        self._programs = programs
+        self._choices = choices
+        self._report = report
+        self._common = observer.common
+        self._clock = observer.common.environment.reactor
+        self.is_switching = False
+
+    async def run(self, source: Source, runner: Runner | None) -> Path:
+        """Return the new command. `runner` is None if the machine has stopped in an earlier upgrade.
+
+        Raises UpgradeFailed, ConfigurationError, Unavailable, OSError.
+        """
+        if (pending := self._journal.read()) is not None:
+            self._report("Continuing an upgrade that has not ended")
+            if runner is None or await self._observer.problem(dict.fromkeys(pending.servers, "")):
+                return await self._revive(source, pending)
+            if runner.installation != pending.new:
+                self._journal.remove()
+            elif await self._observer.problem(pending.servers):
+                runner = pending.runner  # The units are changed, but the old processes still run.
+            else:
+                await self._finish(pending)
+            await self._observer.end_turn(pending.machine)
+        assert runner is not None
+        return await self._upgrade(source, runner)
+
+    async def _upgrade(self, source: Source, runner: Runner) -> Path:
+        observer, old = self._observer, Path(runner.installation)
+        machine, view = await self._check_cloud()
+        backup = await self._check_backup()
+        await self._check_machine(view)
+        self._report(conditions.expected_pause(view, machine))
+        new = await self._installations.install(source, old)
+        if new.resolve() == old.resolve():
+            self._report(f"{machine} already runs {new.name}.")
+            return self._installations.make_current(new)
+        self._remove_others(old, new)
+        async with observer.turn(machine, TURN_S + 2 * self._choices.timeout_s):
+            await self._check_cloud()
+            async with observer.handed_over():
+                _, view = await self._check_cloud()  # The hand-over can take minutes.
+                switch = Switch(
+                    runner=runner,
+                    new=str(new),
+                    source=source.location,
+                    machine=machine,
+                    servers={x.id: conditions.start_of(x) for x in observer.own_servers(view)},
+                    data_version=(await self._common.migrations.version()).begun,
+                    backup=backup,
+                    settings=read_settings(observer.layout),
+                )
+                return await self._switch(switch)
+
+    async def _revive(self, source: Source, pending: Switch) -> Path:
+        """Upgrade a machine that does not serve. It needs no checks, and the cloud may not answer."""
+        if pending.has_failed or source.location != pending.source:
+            old = Path(pending.runner.installation)
+            new = await self._installations.install(source, old)
+            pending = replace(pending, new=str(new), source=source.location, has_failed=False)
+            self._remove_others(old, new)
+        try:
+            return await self._switch(pending)
+        finally:
+            await self._observer.end_turn(pending.machine)
+
+    def _remove_others(self, old: Path, new: Path) -> None:
+        self._installations.remove_others([old, new, *self._journal.needed_installations()])
+
+    async def _check_cloud(self) -> tuple[str, ClusterView]:
+        """Return the name of this machine and the view, if the cloud can spare the machine."""
+        deadline = self._clock.seconds() + self._choices.timeout_s
+        view, force = await self._observer.cloud.view(), self._choices.force
+        if survival(view).level == "copying" and not force:
+            self._report("Waiting until the other machines have all data")
+            while survival(view).level == "copying" and self._clock.seconds() < deadline:
+                await deferLater(self._clock, _POLL_S)
+                view = await self._observer.cloud.view()
+        own = self._observer.own_servers(view)
+        if not own:
+            raise Unavailable("no server of this machine is running: start it, or upgrade by hand")
+        machine = machine_of(own[0])
+        if not force and (obstacle := conditions.obstacle(view, machine)):
+            raise UpgradeFailed(
+                f"the cloud cannot spare {machine} now. {obstacle} See `penncloud doctor`, or"
+                " accept an interruption with --force"
+            )
+        return machine, view
+
+    async def _check_machine(self, view: ClusterView) -> None:
+        """A problem that the machine has now would be blamed on the new release."""
+        servers = {node.id: "" for node in self._observer.own_servers(view)}
+        if not self._choices.force and (problem := await self._observer.problem(servers)):
+            raise UpgradeFailed(
+                f"this machine does not serve: {problem}. See `penncloud doctor`. If a restart with"
+                " the new release will solve that, use --force"
+            )
+
+    async def _check_backup(self) -> str:
+        """Return the name and place of the latest backup, or ""."""
+        plan, state = await BackupPlans(self._common).read()
+        problem = conditions.backup_problem(state, self._common.environment.now())
+        if problem and not self._choices.without_backup:
+            command = "backup-plan run --now" if plan else "backup DIRECTORY"
+            raise UpgradeFailed(
+                f"{problem}. Make one with `penncloud {command}` of the running release, or go on"
+                " with --without-backup"
+            )
+        backup = f"{state.latest.name} in {state.latest.target}" if state.latest else ""
+        self._report(f"Warning: {problem}." if problem else f"The latest backup is {backup}.")
+        return backup
+
+    # -- the switch ------------------------------------------------------------------------------
+
+    async def _switch(self, switch: Switch) -> Path:
+        self.is_switching = True
+        self._journal.write(switch)
+        new = Path(switch.new)
+        self._report(f"Restarting {switch.machine} with {new.name}")
+        problem = await self._start(switch, new)
+        if not problem:
+            return await self._finish(switch)
+        self._report(f"{new.name} does not start: {problem}")
+        with suppress(PennCloudError):  # A full disk must not bar the way back.
+            self._journal.write(replace(switch, has_failed=True))
+        outcome = await self._go_back(switch)
+        await self._audit(switch, f"failed: {outcome.partition('. ')[0]}")
+        raise UpgradeFailed(f"{new.name} does not start; see {switch.runner.logs}.\n{outcome}")
+
+    async def _go_back(self, switch: Switch) -> str:
+        """Return the state in which the machine is left, and what to do."""
+        old = Path(switch.runner.installation)
+        name = release_of(old).name
+        latest = f" Before this command, the latest was {switch.backup}." if switch.backup else ""
+        remedy = (
+            "Repeat this command when the cause is removed, or with a corrected release. Or stop all"
+            f" machines, and restore a backup that {name} has made into a new directory:"
+            f" `{old}/bin/penncloud restore BACKUP --name NAME --data NEW-DIRECTORY`.{latest}"
+        )
+        if await self._observer.data_version() > switch.data_version:
+            return f"Data is converted, so {name} cannot run again. {remedy}"
+        # If a conversion has begun unseen, the old release refuses the data, and changes nothing.
+        self._report(f"Going back to {name}")
+        try:
+            await switch.runner.stop(self._programs)
+            restore_settings(self._observer.layout, switch.settings)
+        except (PennCloudError, OSError) as error:
+            self._report(f"Warning: {error}")
+        if problem := await self._start(switch, old):
+            self._report(f"{name} does not start: {problem}")
+            return f"{name} does not start either, perhaps because data is converted. {remedy}"
+        self._journal.remove()
+        return f"{switch.machine} runs {name} again. No data was converted."
+
+    async def _start(self, switch: Switch, installation: Path) -> str:
+        """Restart the machine. Return why it does not serve, or ""."""
+        runner, clock, programs = switch.runner, self._clock, self._programs
+        try:
+            await runner.start(programs, installation, self._choices.timeout_s)
+            deadline = clock.seconds() + self._choices.timeout_s
+            bad_at, earlier = clock.seconds(), await runner.crashes(programs)
+            while True:
+                if problem := await self._observer.problem(switch.servers):
+                    bad_at, crashes = clock.seconds(), await runner.crashes(programs)
+                    earlier = min(earlier, crashes)  # systemd resets the number.
+                    if crashes - earlier >= MAX_CRASHES:
+                        return f"its servers have ended {crashes - earlier} times"
+                    if bad_at >= deadline:
+                        return problem
+                elif clock.seconds() - bad_at >= STEADY_S:
+                    return ""
+                await deferLater(clock, _POLL_S)
+        except (PennCloudError, OSError) as error:
+            return str(error)
+
+    async def _finish(self, switch: Switch) -> Path:
+        new = Path(switch.new)
+        command = self._installations.make_current(new)
+        await self._audit(switch, "done")
+        self._journal.remove()
+        self._report(f"{switch.machine} runs {new.name}.")
+        return command
+
+    async def _audit(self, switch: Switch, outcome: str) -> None:
+        old, audit = release_of(Path(switch.runner.installation)), self._common.audit
+        target = f"{switch.machine} from {old.name} to {Path(switch.new).name}"
+        await audit.finish(await audit.start(self._choices.actor, "upgrade", target), outcome)

@@ -1,0 +1,202 @@
+"""What runs the servers of a machine: systemd, or a process of `penncloud up --detach`.
+
+A runner is a value that describes the machine before its upgrade. The journal has it, so that a later
+command can go on or back while nothing runs. Functions raise UpgradeFailed, ConfigurationError and OSError.
+"""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import shutil
+import signal
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.systemd_units import (
+    MACHINE,
+    SERVICES,
+    SINGLE,
+    TARGET,
+    USER,
+    enabled_units,
+    unit_name,
+    unit_path,
+)
+from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed, without_python_path
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
+
+_EXEC_START: Final = re.compile(
+    r"(?m)^ExecStart=(\S+)/bin/(?:penncloud|twistd) .*(--data|--config) (\S+)$"
+)
+_ROLES: Final = {unit_name(role): role for role in (*SERVICES, SINGLE, MACHINE)}
+# `penncloud up` needs this much longer than its timeout to stop the servers.
+_STOP_S: Final = 90.0
+
+
+class Systemd(msgspec.Struct, frozen=True, tag=True):
+    """`options` are for `penncloud install`. `files` has the text of each of our services by path."""
+
+    installation: str
+    uid: int
+    units: list[str]
+    options: list[str]
+    files: dict[str, str]
+
+    async def start(self, programs: Programs, installation: Path, _timeout_s: float) -> None:
+        """Restart the servers with a new installation, or with the own one."""
+        run = programs.run
+        for path, text in self.files.items():
+            moved = text.replace(f"{self.installation}/bin/", f"{installation}/bin/")
+            replace_file(Path(path), moved.encode(), 0o644)
+        if str(installation) != self.installation:  # The new release may need other settings.
+            await run(installation / "bin/penncloud", "install", *self.options, outlives=True)
+        await run("systemctl", "daemon-reload", outlives=True)
+        # systemd completes this, also if the upgrade is killed.
+        await run("systemctl", "restart", "--no-block", *self.units, outlives=True)
+
+    async def stop(self, programs: Programs) -> None:
+        await programs.run("systemctl", "stop", *self.units, outlives=True)
+
+    async def crashes(self, programs: Programs) -> int:
+        """Return a number that grows whenever the servers end by themselves."""
+        show = ("systemctl", "show", "--property=NRestarts", "--value", *self.units)
+        words = (await programs.run(*show, outlives=True)).split()
+        return sum(int(each) for each in words if each.isdecimal())
+
+    @property
+    def logs(self) -> str:
+        return "`journalctl -u 'penncloud-*'`"
+
+
+class Detached(msgspec.Struct, frozen=True, tag=True):
+    """The agent's process. Its `variables` may have the keys of a bucket or a database."""
+
+    installation: str
+    uid: int
+    gid: int
+    groups: list[int]
+    umask: int
+    data: str
+    variables: bytes
+
+    async def start(self, programs: Programs, installation: Path, timeout_s: float) -> None:
+        """Restart the servers with a new installation, or with the own one."""
+        await self.stop(programs)
+        up = ("up", "--detach", "--data", self.data, "--timeout", f"{timeout_s:g}")
+        await self._command(programs, installation, *up, timeout_s=timeout_s + _STOP_S)
+
+    async def stop(self, programs: Programs) -> None:
+        down = ("down", "--data", self.data)
+        try:
+            await self._command(programs, Path(self.installation), *down)
+        except UpgradeFailed:
+            if pid := _agent_pid(Layout.at(self.data)):  # It hangs.
+                os.kill(pid, signal.SIGKILL)
+            await self._command(programs, Path(self.installation), *down)
+
+    async def _command(
+        self, programs: Programs, installation: Path, *words: str, **options: Any
+    ) -> None:
+        pairs = (each.partition("=") for each in os.fsdecode(self.variables).split("\0"))
+        variables = {name: value for name, _, value in pairs if name}
+        if str(installation) != self.installation:
+            variables = without_python_path(variables)
+        if self.uid != os.geteuid():
+            options |= {"user": self.uid, "group": self.gid, "extra_groups": self.groups}
+        # Not bin/penncloud, which may be a link to another release.
+        command = (f"{installation}/bin/python", "-Pm", "penncloud.cli", *words)
+        await programs.run(*command, outlives=True, env=variables, umask=self.umask, **options)
+
+    async def crashes(self, programs: Programs) -> int:
+        return 0  # `start` has reported them.
+
+    @property
+    def logs(self) -> str:
+        return str(Layout.at(self.data).logs)
+
+
+Runner = Systemd | Detached
+
+
+def find_runner(place: Path) -> Runner | None:
+    """Return what runs a data directory or a configuration file, or None."""
+    return _find_systemd(place) or (_find_detached(Layout(place)) if place.is_dir() else None)
+
+
+def places_of_systemd() -> set[tuple[str, str]]:
+    """Return what systemd runs on this machine, such as ("--data", "/var/lib/penncloud")."""
+    return {(each[2], each[3]) for each in _commands().values()}
+
+
+def _commands() -> dict[str, re.Match[str]]:
+    links = (link for link in enabled_units() if link.name in _ROLES)
+    return {link.name: found for link in links if (found := _EXEC_START.search(link.read_text()))}
+
+
+def _find_systemd(place: Path) -> Systemd | None:
+    own = {unit: x for unit, x in _commands().items() if Path(x[3]).resolve() == place.resolve()}
+    if not own:
+        return None
+    if os.geteuid() != 0:
+        raise ConfigurationError("systemd runs this machine: run this command as root")
+    for unit in own:
+        for file in unit_path(f"{unit}.d").glob("*.conf"):
+            if re.search(r"(?m)^\s*(ExecStart|User)\s*=", file.read_text(errors="replace")):
+                raise ConfigurationError(f"{file} sets the command or the user: upgrade by hand")
+    installation, *options = next(iter(own.values())).groups()
+    if options[0] == "--config":
+        options += ["--role", ",".join(_ROLES[unit] for unit in own)]
+    files = {
+        str(path): text
+        for path in sorted(unit_path(TARGET).parent.glob("penncloud-*.service"))
+        if f"{installation}/bin/" in (text := path.read_text()) or path.name in own
+    }
+    return Systemd(installation, pwd.getpwnam(USER).pw_uid, list(own), options, files)
+
+
+def _agent_pid(layout: Layout) -> int | None:
+    """Return the pid in the lock file, if that process has the file open."""
+    pid = layout.agent_pid()
+    with suppress(FileNotFoundError, ProcessLookupError):
+        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            with suppress(FileNotFoundError):
+                if descriptor.readlink() == layout.root.resolve() / layout.lock.name:
+                    return pid
+    return None
+
+
+def _find_detached(layout: Layout) -> Detached | None:
+    pid = _agent_pid(layout)
+    if pid is None:
+        return None
+    process = Path(f"/proc/{pid}")
+    if pid == 1 or os.getsid(pid) != pid or not (process / "fd/1").samefile(os.devnull):
+        raise ConfigurationError(
+            f"the cloud in {layout.root} is still starting, or runs in the foreground, where this"
+            " command cannot restart it. Start it with `penncloud up --detach`, or upgrade by hand."
+            " A container needs a new image"
+        )
+    if not (process / "ns/net").samefile("/proc/self/ns/net"):
+        raise ConfigurationError("the cloud runs in another network namespace: upgrade it there")
+    status = dict(re.findall(r"(?m)^(\w+):\t(.*)", (process / "status").read_text()))
+    variables = (process / "environ").read_bytes()
+    python = os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0])
+    if "/" not in python:
+        path = (b"\0" + variables).partition(b"\0PATH=")[2].partition(b"\0")[0]
+        python = shutil.which(python, path=os.fsdecode(path)) or python
+    return Detached(
+        installation=str((process / "cwd" / python).parent.resolve().parent),
+        uid=int(status["Uid"].split()[0]),
+        gid=int(status["Gid"].split()[0]),
+        groups=[int(each) for each in status["Groups"].split()],
+        umask=int(status.get("Umask", "022"), 8),
+        data=str(layout.root),
+        variables=variables,
+    )

@@ -1,0 +1,309 @@
+"""The steps of an upgrade, with a cloud in memory and imitations of pip and of the servers."""
+
+import os
+import shutil
+import tempfile
+from pathlib import Path
+
+from msgspec.structs import replace
+from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.task import Clock
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.serving import withdrawal
+from penncloud.deploy.upgrade import conditions
+from penncloud.deploy.upgrade.installations import Installations, release_of, require_protected
+from penncloud.deploy.upgrade.journal import Journal
+from penncloud.deploy.upgrade.observer import Observer
+from penncloud.deploy.upgrade.procedure import Choices, Upgrade
+from penncloud.deploy.upgrade.programs import UpgradeFailed
+from penncloud.deploy.upgrade.runners import Detached
+from penncloud.deploy.upgrade.sources import parse_source
+from penncloud.platform.config import Cluster
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backups.plan.plans import BackupPlans
+from penncloud.services.backups.plan.state import Made
+from penncloud.services.base.migrations import DataVersion
+from penncloud.services.common import Common
+from tests.deploy.upgrade.test_sources import make_wheel, write
+from tests.harness.environment import environment
+from tests.harness.memory_directory import MemoryDirectory
+from tests.harness.memory_table import MemoryTable
+from tests.store.coordinator.test_machines import THREE, view
+
+OWN = ("storage-1", "http-1", "coordinator-1")
+
+
+def add_package(installation, name):
+    write(installation / f"lib/python3/site-packages/{name}.dist-info/METADATA")
+
+
+class FakeMachine:
+    """Stands for `Programs`. `effects` has coroutine functions by step, such as "up 0.5"."""
+
+    def __init__(self, directory, running):
+        self.directory, self.running = directory, running
+        self.steps, self.effects = [], {}
+
+    async def run(self, program, *words, **options):
+        installation = Path(program).parent.parent
+        step = next((each for each in ("venv", "install", "down", "up") if each in words), "")
+        if step == "venv":
+            write(words[-1] / "bin/penncloud")
+        elif step == "install":
+            self.installed = (words[-2].read_text(), Path(words[-1]).name)
+            add_package(installation, "penncloud-" + installation.name.partition("+")[0])
+        elif step == "down":
+            self.set_running(None)
+        elif step == "up":
+            self.set_running(installation)
+            self.variables = options["env"]
+            step = f"up {self.version}"
+        self.steps.append(step)
+        if step in self.effects:
+            await self.effects.pop(step)()
+
+    @property
+    def version(self):
+        return self.running and release_of(self.running).version
+
+    def set_running(self, installation):
+        self.running, present = installation, self.directory.current
+        state = "live" if installation else "dead"
+        nodes = [
+            replace(x, state=state, pid=x.pid + 1) if x.id in OWN else x for x in present.nodes
+        ]
+        self.directory.current = replace(present, nodes=nodes)
+
+    async def fail(self):
+        raise UpgradeFailed("it is broken")
+
+
+class UpgradeCase(SynchronousTestCase):
+    def setUp(self):
+        self.root = Path(self.mktemp()).absolute()
+        self.first, self.layout = self.root / "opt", Layout(self.root / "data")
+        for name in ("pyvenv.cfg", "bin/penncloud"):
+            write(self.first / name)
+        add_package(self.first, "penncloud-0.4")
+        write(self.layout.etc / "cloud.json", "old")
+        self.clock, self.directory, self.lines = Clock(), MemoryDirectory(), []
+        self.directory.current = view(THREE, THREE, THREE)
+        self.common = Common(MemoryTable(), environment(self.clock), Cluster())
+        self.machine = FakeMachine(self.directory, self.first)
+        made = Made("monday", self.common.environment.now(), "/backup", 1, 1)
+        self.successResultOf(BackupPlans(self.common).record_backup(made))
+
+    def observer(self):
+        return Observer(self.common, self.directory, OWN, self.layout, self.lines.append)
+
+    def begin(self, version="0.5", **choices):
+        machine, report, uid = self.machine, self.lines.append, os.geteuid()
+        installations = Installations(self.first, uid, machine, report)
+        installations.prepare()
+        upgrade = Upgrade(
+            self.observer(),
+            installations,
+            Journal(installations.directory, self.layout.root),
+            programs=machine,
+            choices=Choices("root", 20, **choices),
+            report=report,
+        )
+        runner = machine.running and Detached(
+            str(machine.running),
+            uid,
+            0,
+            [],
+            0,
+            str(self.layout.root),
+            b"KEY=a=b\0PYTHONPATH=/old\0",
+        )
+        source = parse_source(str(make_wheel(self.root / f"{version} (1).whl", version)))
+        running = Deferred.fromCoroutine(upgrade.run(source, runner))
+        self.clock.pump([1] * 60)
+        return running
+
+    def upgrade(self, version="0.5", **choices):
+        command = self.successResultOf(self.begin(version, **choices))
+        self.assertEqual(self.machine.version, version)
+        self.assertEqual(command.resolve(), self.machine.running / "bin/penncloud")
+
+    def fails(self, pattern, version="0.5", runs="0.4"):
+        failure = self.failureResultOf(self.begin(version), UpgradeFailed, ConfigurationError)
+        self.assertRegex(str(failure.value), pattern)
+        self.assertEqual(self.machine.version, runs)
+
+    def installed(self):
+        return sorted(x.name.partition("+")[0] for x in self.first.glob("releases/*+*"))
+
+    def audit(self):
+        return [" ".join(x.row[2:]) for x in self.successResultOf(self.common.audit.page()).entries]
+
+
+class UpgradeTests(UpgradeCase):
+    def test_the_command_follows_and_the_upgrade_is_audited(self):
+        self.upgrade()
+        self.assertEqual((self.first / "bin/penncloud").resolve().parents[1], self.machine.running)
+        self.assertRegex(self.audit()[0], r"upgrade machine-1 from 0.4 to 0.5\+\w{8} done")
+        self.assertEqual(self.successResultOf(self.directory.read_records("")), {})
+
+    def test_a_checkout_keeps_its_command(self):
+        write(self.first / "lib/python3/site-packages/__editable__.penncloud-0.4.pth")
+        self.upgrade()
+        self.assertFalse((self.first / "bin/penncloud").is_symlink())
+
+    def test_it_uses_the_new_lock_and_the_old_extras_and_variables(self):
+        add_package(self.first, "psycopg-3.2")
+        self.upgrade()
+        wanted = ("attrs==99\n", "penncloud-0.5-py3-none-any.whl[postgres]")
+        self.assertEqual((self.machine.installed, self.machine.variables), (wanted, {"KEY": "a=b"}))
+
+    def test_the_machine_is_withdrawn_only_while_it_restarts(self):
+        seen = []
+
+        async def look():
+            seen.append(bool(withdrawal(self.layout)))
+
+        self.machine.effects = dict.fromkeys(("install", "down", "up 0.5"), look)
+        self.upgrade()
+        self.assertEqual((seen, withdrawal(self.layout)), ([False, True, True], ""))
+
+    def test_a_repetition_restarts_nothing(self):
+        self.upgrade()
+        self.machine.steps.clear()
+        self.upgrade()
+        self.assertEqual(self.machine.steps, [])
+
+    def test_two_installations_are_kept(self):
+        for version in ("0.5", "0.6", "0.10"):
+            self.upgrade(version)
+        self.assertEqual(self.installed(), ["0.10", "0.6"])
+
+    def test_a_downgrade_is_refused(self):
+        self.fails("0.3 is older than the running release 0.4", "0.3")
+
+
+class ConditionTests(UpgradeCase):
+    def test_the_backup_must_be_recent(self):
+        self.clock.advance(27 * 3600)
+        self.fails("27 hours old.*--without-backup")
+        self.upgrade(without_backup=True)
+
+    def test_it_is_refused_while_another_of_three_is_down(self):
+        self.directory.current = view(THREE, THREE, [1, 2], dead=[3])
+        self.fails("cannot spare machine-1.*machine-3 are down")
+        self.upgrade(force=True)
+
+    def test_a_machine_that_dies_during_the_installation_is_noticed(self):
+        async def lose():
+            self.directory.current = view(THREE, THREE, [1, 2], dead=[3])
+
+        self.machine.effects["install"] = lose
+        self.fails("cannot spare")
+
+    def test_it_waits_for_copies(self):
+        self.directory.current = view(THREE, THREE, [1, 2])
+        self.fails("still to be copied")
+        self.clock.callLater(9, setattr, self.directory, "current", view(THREE, THREE, THREE))
+        self.upgrade()
+
+    def test_the_turn_of_another_machine_counts_until_it_expires(self):
+        turn = self.observer().turn("machine-2", 600)
+        self.successResultOf(turn.__aenter__())
+        self.fails("machine-2 is being upgraded.*10 minutes")
+        self.clock.advance(600)
+        self.upgrade()
+
+    def test_a_small_cloud_is_told_its_pause(self):
+        two = view([1, 2], [1], [1, 2])
+        for cloud, machine, words in (
+            (view([1], [1], [1]), "machine-1", "only machine, so the cloud is unavailable"),
+            (two, "machine-1", "needs machine-1, so the cloud is unavailable"),
+            (two, "machine-2", "goes on"),
+            (view([1], [], [1]), "machine-1", "unavailable"),  # PostgreSQL
+            (view([1, 2], [], [1]), "machine-1", "goes on"),
+        ):
+            self.assertEqual(conditions.obstacle(cloud, machine), "")
+            self.assertIn(words, conditions.expected_pause(cloud, machine))
+
+    def test_with_postgresql_another_machine_must_serve(self):
+        self.assertIn("down", conditions.obstacle(view([1, 2], [], [1], dead=[2]), "machine-1"))
+
+    def test_the_next_step_names_the_machines_that_are_left(self):
+        cloud = view([1, 2], [1], [1, 2])
+        self.assertIn("command on machine-2 (", conditions.next_step(cloud, ["machine-1"]))
+        self.assertIn("All machines", conditions.next_step(cloud, ["machine-1", "machine-2"]))
+
+
+class FailureTests(UpgradeCase):
+    def test_a_failed_installation_leaves_nothing(self):
+        self.machine.effects["install"] = self.machine.fail
+        self.fails("it is broken")
+        self.assertEqual(list(self.first.glob("releases/*")), [])
+
+    def test_an_interrupted_installation_leaves_nothing(self):
+        self.machine.effects["install"] = Deferred
+        running = self.begin()
+        running.cancel()
+        self.failureResultOf(running, CancelledError)
+        self.assertEqual((self.installed(), self.machine.version), ([], "0.4"))
+
+    def test_it_goes_back_with_the_old_settings(self):
+        async def fail():
+            write(self.layout.etc / "cloud.json", "new")
+            await self.machine.fail()
+
+        self.machine.effects["up 0.5"] = fail
+        self.fails("runs 0.4 again")
+        self.assertEqual((self.layout.etc / "cloud.json").read_text(), "old")
+        self.assertFalse((self.first / "bin/penncloud").is_symlink())
+        self.assertIn("failed", self.audit()[0])
+
+    def test_it_goes_back_if_the_release_dies_after_its_start(self):
+        async def die_soon():
+            self.clock.callLater(3, self.machine.set_running, None)
+
+        self.machine.effects["up 0.5"] = die_soon
+        self.fails("runs 0.4 again")
+
+    def test_converted_data_needs_a_restore_or_a_corrected_release(self):
+        async def convert():
+            await self.common.migrations.advance(DataVersion(begun=99))
+            self.machine.set_running(None)
+
+        self.machine.effects["up 0.5"] = convert
+        self.fails("Data is converted.*penncloud restore.*monday in /backup", runs=None)
+        self.assertNotIn("up 0.4", self.machine.steps)
+        self.upgrade("0.6")
+
+    def test_it_says_how_to_restore_if_the_old_release_refuses(self):
+        self.machine.effects = dict.fromkeys(("up 0.5", "up 0.4"), self.machine.fail)
+        self.fails("does not start either.*penncloud restore")
+
+    def test_a_killed_upgrade_goes_on_with_one_start(self):
+        for version, step in (("0.5", "venv"), ("0.6", "down"), ("0.7", "up 0.7")):
+            self.machine.effects[step] = Deferred
+            killed = self.begin(version)
+            self.addCleanup(self.assertNoResult, killed)
+            self.upgrade(version)
+            self.assertEqual(self.machine.steps.count(f"up {version}"), 1)
+        self.assertEqual(len(self.audit()), 3)
+        self.assertEqual(list(self.first.glob("releases/journal*")), [])
+
+
+class ProtectionTests(SynchronousTestCase):
+    def test_root_refuses_code_that_the_servers_can_change(self):
+        if os.geteuid() != 0:
+            raise SkipTest("needs root")
+        root = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, root)
+        for name in ("safe", "owned", "open"):
+            write(root / name / "setup.py")
+        os.chown(root / "owned", 4711, 0)
+        (root / "open/setup.py").chmod(0o666)
+        (root / "linked").symlink_to("owned")
+        require_protected([root / "safe/setup.py"], 4711, "")
+        for name in ("owned", "open", "linked"):
+            with self.assertRaises(ConfigurationError):
+                require_protected([root / name / "setup.py"], 4711, "")
