@@ -4,11 +4,12 @@ import json
 import os
 import re
 import shutil
+import signal
 from pathlib import Path
 from urllib.parse import urlencode
 
 import psycopg
-from twisted.trial.unittest import SkipTest, SynchronousTestCase
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import current_value
 from tests.disasters import disaster
@@ -18,6 +19,7 @@ from tests.processes.cluster import ROOT
 from tests.processes.machines import PASSWORD, Load, Machines
 from tests.processes.test_upgrade import LAST_RELEASE
 from tests.processes.user import User
+from tests.services.backups.test_backup_confirmation import KEY
 from tests.waiting import PATIENCE_S, wait_until
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -32,8 +34,7 @@ def secret_on(machine):
     return current_value(machine.layout, (), "smtp", "smart_host_password")
 
 
-@disaster
-class PostgresMachinesTests(SynchronousTestCase):
+class PostgresCase(SynchronousTestCase):
     skip = postgres.MISSING or s3_server.MISSING or None
 
     def setUp(self):
@@ -56,6 +57,9 @@ class PostgresMachinesTests(SynchronousTestCase):
         body = urlencode({"csrf": admin.csrf, "password": password}).encode()
         return admin.request("POST", "/admin/add-machine", [body], FORM).body.decode()
 
+
+@disaster
+class ReplacementTests(PostgresCase):
     def test_the_second_machine_replaces_the_first(self):
         bucket = s3_server.shared_server().create_bucket("machines")
         first = self.machines.up(*self.options, f"--set=store.blobs={bucket}")
@@ -87,9 +91,64 @@ class PostgresMachinesTests(SynchronousTestCase):
         self.assertEqual(states(third), {"machine-3": "live"})
         load.check(third)
 
+
+@disaster
+class LongTests(PostgresCase):
+    skip = PostgresCase.skip or (None if IS_LONG else "runs with --long")
+
+    def test_a_machine_that_was_removed_while_it_was_away_stops_its_servers(self):
+        first = self.machines.up(*self.options)
+        second = self.machines.join(first)
+        os.kill(second.document.agent.pid, signal.SIGSTOP)
+        wait_until(lambda: states(first)["machine-2"] == "dead", "it looks alive", PATIENCE_S)
+        first.run("node", "remove", "machine-2")
+        os.kill(second.document.agent.pid, signal.SIGCONT)
+        wait_until(lambda: not second.is_listening("http-201"), "it still serves", PATIENCE_S)
+        wait_until(lambda: list(states(first)) == ["machine-1"], "it is listed again", PATIENCE_S)
+        self.assertIn("has left", second.run("node", "leave", "--yes"))
+
+    def test_a_machine_needs_the_same_database_and_keeps_its_token_until_then(self):
+        server, _, name = self.url.rpartition("/")
+        os.environ["PGDATABASE"] = name
+        first, second = self.machines.new(), self.machines.new()
+        options = ["--single", f"--set=store.url={server}/", *first.options]
+        first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=["env"])
+        token = first.run("node", "invite", prefix=["env"]).split()[-1]
+        other = postgres.shared_server().create_database().rpartition("/")[2]
+        join = ["join", token, "--detach", *second.options]
+        for database, text in (
+            ("none", "cannot use"),
+            (other, "another database"),
+            (name, "has joined"),
+        ):
+            self.assertIn(
+                text, second.run(*join, prefix=["env", f"PGDATABASE={database}"], expect=None)
+            )
+
+    def test_a_new_directory_takes_the_database_over_also_without_tls(self):
+        lost = self.machines.up(*self.options)
+        lost.run("settings", "--secret=smtp.smart_host_password", stdin=SECRET)
+        lost.destroy()
+        new = self.machines.up(*self.options, "--tls=off")
+        new.run("settings", "--set=smtp.hostname=mx.test")
+        page = self.console(new).get("/admin/settings")
+        self.assertEqual((b"mx.test" in page, b"(hidden)" in page), (True, False))
+
+    def test_a_restore_from_the_other_engine_brings_its_settings_and_keeps_the_records(self):
+        source = self.machines.up("--single", "--set=coordinator.initial_tablets=2")
+        source.run("settings", "--secret=smtp.smart_host_password", stdin=SECRET)
+        backups = str(Path(self.mktemp()).absolute())
+        Path(f"{backups}.key").write_text(KEY.text)
+        source.run("backup", backups, f"--key-file={backups}.key")
+        source.kill_all()
+        first = self.machines.up(*self.options)
+        token = first.invite()
+        first.run("restore", backups, f"--key-file={backups}.key", "--replace", "--stop-frontends")
+        second = self.machines.new()
+        second.join(token)
+        self.assertEqual(secret_on(second), SECRET)
+
     def test_a_cloud_of_the_last_release_grows_and_keeps_its_confirmed_plan(self):
-        if not IS_LONG:
-            raise SkipTest("runs with --long")
         release = Path(self.mktemp()).absolute()
         shutil.unpack_archive(LAST_RELEASE, release)
         shutil.copytree(ROOT / "static/vendor", release / "static/vendor")
