@@ -481,6 +481,21 @@ def scan_query(
     return query, (MAX_SCAN_BYTES, shown, shown, *arguments, limit + 1)
 
 
+def scan_cells(
+    connection: Connection,
+    condition: str,
+    arguments: Sequence[object],
+    limit: int,
+    max_value: int | None,
+    *,
+    reverse: bool = False,
+    source: str = "cells",
+) -> Cells:
+    """Run a `scan_query` in a thread."""
+    query = scan_query(condition, arguments, limit, max_value, reverse=reverse, source=source)
+    return cells_of(connection.cursor(binary=True).execute(*query).fetchall(), limit)
+
+
 def cells_of(rows: Rows, limit: int) -> Cells:
     """Return the result of a `scan_query`."""
     cells = []

@@ -14,16 +14,14 @@ from penncloud.store.client.postgres_session import (
     SHARDS,
     Connection,
     begin,
-    cells_of,
     open_connection,
-    scan_query,
+    scan_cells,
 )
 from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
 from penncloud.store.placement.tablets import HASH_SPACE
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import Unavailable, after
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
-from penncloud.store.wire.messages import Cells
 
 _T = TypeVar("_T")
 
@@ -55,7 +53,7 @@ class PostgresSnapshot:
         row, col = b"", b""
         while True:
             start = tablet.id - 1, row, col
-            page = await self._read(_scan, start, max_value)
+            page = await self._read(scan_cells, FROM_CELL, start, MAX_SCAN_CELLS, max_value)
             yield [SnapshotCell(c.row, c.col, c.version, c.size, c.value) for c in page.cells]
             if not page.more:
                 return
@@ -84,11 +82,6 @@ def _take(url: str, epoch: int) -> tuple[Connection, list[TabletSnapshot]]:
         TabletSnapshot(shard + 1, shard * size, (shard + 1) * size, epoch, version, "PostgreSQL", 0)
         for shard, version in rows
     ]
-
-
-def _scan(connection: Connection, start: tuple[int, bytes, bytes], max_value: int) -> Cells:
-    query = scan_query(FROM_CELL, start, MAX_SCAN_CELLS, max_value)
-    return cells_of(connection.cursor(binary=True).execute(*query).fetchall(), MAX_SCAN_CELLS)
 
 
 def _get_value(connection: Connection, cell: tuple[int, bytes, bytes]) -> bytes:
