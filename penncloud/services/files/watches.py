@@ -6,12 +6,15 @@ folders that are not shared with the user, leave it the same.
 
 An owner can have many recipients. The owner's shares are read once for all of them, and a recipient's
 rights are checked only if one of the recipient's shares has changed, or a group.
+
+A change can be undone between two reads, after a client has seen it. So listeners are also called if a
+*cause* of a share has a new version: a grant that applies, its group, the owner, or the place of the entry.
 """
 
 from __future__ import annotations
 
 import math
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Final, Protocol
 
@@ -28,10 +31,13 @@ from penncloud.services.base.records import Row
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.rows import FILE_ROWS, FILES
+from penncloud.services.files.tree.cells import NODES
+from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.grants import INLINE_GRANTS
 from penncloud.services.identity.groups import MEMBERSHIP_ROWS
-from penncloud.services.identity.rows import GROUP_ROW, USER_ROWS
+from penncloud.services.identity.rows import GROUP_ROW, GROUPS, USER_ROWS
 from penncloud.store.table import Subscription
 
 # The shortest times between two reads. A change in a share can wait for both.
@@ -173,9 +179,12 @@ class _User(_Watcher):
         # By the id of a mounted entry: what the user sees of it or None, and until which Unix time.
         self._shares: dict[str, tuple[object, float]] = {}
         self._outdated: set[str] = set()
+        self._causes: dict[str, set[str]] = {}  # the owner and the grantees, by the id of an entry
+        self._must_tell = False
         super().__init__(trees, queue, [FILE_ROWS.open(trees.table, name)])
 
-    def share_changed(self, entry_id: str) -> None:
+    def share_changed(self, entry_id: str, causes: Iterable[str] = ()) -> None:
+        self._must_tell |= any(each in self._causes.get(entry_id, ()) for each in causes)
         self._outdated.add(entry_id)
         self.read_soon()
 
@@ -192,11 +201,11 @@ class _User(_Watcher):
             return
         await self._read_shares()
         view = root.etag, {each: seen for each, (seen, _) in self._shares.items() if seen}
-        if view != self.view:
+        if view != self.view or self._must_tell:
             if self.view is not None:
                 # The change can be newer than the last poll, and so than the end of a listener's login.
                 await self._trees.table.poll_watches()
-            self.view = view
+            self.view, self._must_tell = view, False
             for listener in list(self.listeners):
                 listener.files_changed()
 
@@ -230,6 +239,8 @@ class _User(_Watcher):
             for each, (place, entry) in found.items():
                 seen = place.seen(entry).etag, place.can_edit, place.denied
                 self._shares[each] = seen, place.access.next_expiry
+                self._causes[each] = {unknown[each], *(x.grantee for x in place.access.grants)}
+        self._causes = {x: self._causes[x] for x, (seen, _) in self._shares.items() if seen}
         # An expiry changes no row.
         self.read_soon(min((until for _, until in self._shares.values()), default=math.inf) - now())
 
@@ -240,26 +251,65 @@ class _Owner(_Watcher):
     def __init__(self, trees: Trees, queue: _ReadQueue, name: str) -> None:
         self.recipients: dict[str, dict[_User, None]] = {}  # by the id of an entry
         self._name = name
-        self._states: dict[str, object] = {}
+        self._has_groups = True
+        # By id: the entry, and the versions of its causes by the name of the owner or of a grantee.
+        self._states: dict[str, tuple[object, dict[str, object]]] = {}
+        self._paths: tuple[object, dict[str, list[int]]] = None, {}
         super().__init__(trees, queue, [x.open(trees.table, name) for x in (FILE_ROWS, USER_ROWS)])
 
     async def read(self) -> None:
-        trees, name, entry_ids = self._trees, self._name, list(self.recipients)
-        entries, (given, account) = await both(
-            trees.memory.shared_entries.read(trees.tree(name), entry_ids),
-            both(trees.grants.given(FILES, name), find_account(trees.table, name)),
+        trees, entry_ids, before = self._trees, list(self.recipients), self._states
+        entries, causes = await both(
+            trees.memory.shared_entries.read(trees.tree(self._name), entry_ids),
+            self._read_causes(entry_ids),
         )
-        grants = defaultdict(list)
-        for grant in given:
-            grants[grant.item].append(grant)
-        version, before = account and account.version, self._states
-        self._states = {each: (entries.get(each), grants[each], version) for each in entry_ids}
-        self.tell(each for each in entry_ids if self._states[each] != before.get(each))
+        self._states = {each: (entries.get(each), causes[each]) for each in entry_ids}
+        for each, state in self._states.items():
+            if state != before.get(each):
+                _, old = before.get(each, state)
+                self._tell(each, [name for name in old if old[name] != causes[each].get(name)])
 
-    def tell(self, entry_ids: Iterable[str]) -> None:
-        for entry_id in entry_ids:
-            for user in self.recipients.get(entry_id, ()):
-                user.share_changed(entry_id)
+    def groups_changed(self) -> None:
+        if self._has_groups:
+            self.read_soon()
+        for entry_id in self.recipients:
+            self._tell(entry_id, [])
+
+    def _tell(self, entry_id: str, causes: list[str]) -> None:
+        for user in self.recipients.get(entry_id, ()):
+            user.share_changed(entry_id, causes)
+
+    async def _read_causes(self, entry_ids: list[str]) -> dict[str, dict[str, object]]:
+        table, owner = self._trees.table, self._name
+        grants = [each async for each in FILE_ROWS.open(table, owner).scan(INLINE_GRANTS)]
+        account, paths = await both(find_account(table, owner), self._read_paths(entry_ids))
+        names = sorted({x.key[1][1:] for x in grants if x.key[1].startswith("@")})
+        names += [] if account else [owner]
+        self._has_groups = bool(names)
+        slots = await GROUP_ROW.open(table).read_many([GROUPS[x] for x in names], max_value=0)
+        groups = {name: slot.version for name, slot in zip(names, slots, strict=True)}
+        version = account.version if account else groups[owner]
+        causes: dict[str, dict[str, object]] = {
+            each: {owner: (version, paths.get(each))} for each in entry_ids
+        }
+        for grant in grants:
+            entry_id, name = grant.key[0], grant.key[1].removeprefix("@")
+            if entry_id in causes:
+                causes[entry_id][name] = grant.version, groups.get(name)
+        return causes
+
+    async def _read_paths(self, entry_ids: list[str]) -> dict[str, list[int]]:
+        """Return the versions of the nodes that lead to each entry. They change only with the cell `tree`."""
+        tree = self._trees.tree(self._name)
+        basis = await tree.version(), entry_ids
+        if basis != self._paths[0]:
+            paths = {
+                entry.id: [NODES[entry.id], *(NODES[each] for each, _ in folder.path)]
+                for folder, entry in await Locator(tree).entries(entry_ids)
+            }
+            loaded = await tree.row.load([node for path in paths.values() for node in path])
+            self._paths = basis, {x: [loaded[node].version for node in paths[x]] for x in paths}
+        return self._paths[1]
 
     def fail(self) -> None:
         for user in [user for users in self.recipients.values() for user in users]:
@@ -305,4 +355,4 @@ class _Owners:
 
     def _groups_changed(self, version: int) -> None:
         for owner in self._owners.values():
-            owner.tell(owner.recipients)
+            owner.groups_changed()

@@ -1,5 +1,6 @@
 """`notify_push`. `texts` waits two seconds of the servers' clock."""
 
+from functools import partial
 from random import Random
 
 from twisted.internet.defer import Deferred
@@ -9,7 +10,7 @@ from wsproto.events import BytesMessage, Ping, TextMessage
 from penncloud.platform.config import Http
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
 from penncloud.services.files.lifecycle.legacy import count_folder_sizes
-from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.files.watches import HomeWatches
 from penncloud.services.identity.accounts import ProviderLink, Revocation
 from penncloud.services.identity.grants import Terms
@@ -130,10 +131,58 @@ class ChangeTests(PushCase):
             change()
             self.check_told(client)
 
+    def check_undone(self, change):
+        """A client can sync between `change(True)` and `change(False)`, while its frontend reads nothing."""
+        client = self.connect()
+        for is_changed in (True, False):
+            self.successResultOf(change(is_changed))
+        self.check_told(client)
+
+    def test_undone_limit_of_a_share_is_told(self):
+        self.share()
+        share = partial(self.shares.share, self.folder, "ann", can_edit=True)
+        self.check_undone(lambda x: share(terms=Terms(denied=("delete",) * x)))
+
+    def test_undone_end_of_a_share_is_told(self):
+        self.share()
+        share = partial(self.shares.share, self.folder, "ann", can_edit=True)
+        self.check_undone(lambda x: self.shares.unshare(self.folder.id, "ann") if x else share())
+
+    def test_undone_share_is_told(self):
+        share = partial(self.shares.share, self.folder, "ann", can_edit=True)
+        self.check_undone(lambda x: share() if x else self.shares.unshare(self.folder.id, "ann"))
+
+    def test_undone_deletion_of_a_folder_above_a_share_is_told(self):
+        home = self.cloud.files.home("bob")
+        self.folder = self.do(home.create_folder(self.folder.id, "Inner"))
+        self.share()
+        client = self.connect()
+        [trash_id] = self.successResultOf(home.delete([Item(ROOT, "Plans")])).trash_ids
+        self.successResultOf(home.restore(trash_id))
+        self.check_told(client)
+
+    def test_undone_disabling_of_the_owner_is_told(self):
+        self.share()
+        self.check_undone(lambda x: self.cloud.accounts.set_enabled("bob", not x))
+
+    def test_undone_change_of_a_team_is_told(self):
+        groups = self.cloud.groups
+        self.do(groups.create("lab", members=["ann"]))
+        self.do(groups.update("lab", has_folder=True))
+        self.check_undone(lambda x: groups.update("lab", readers=["ann"] * x))
+
+    def test_undone_removal_from_a_group_is_told(self):
+        groups = self.cloud.groups
+        self.do(groups.create("lab", members=["ann"]))
+        self.share(can_edit=False)
+        self.share("lab", is_group=True)
+        self.check_undone(lambda x: (groups.remove if x else groups.add)("lab", "ann"))
+
     def test_what_the_user_cannot_see_is_not_told(self):
         self.share()
         client = self.connect()
         self.request("bob", "PUT /dav/private 1")
+        self.request("bob", "MOVE /dav/private", destination="/dav/renamed")
         self.do(self.cloud.groups.create("lab", members=["bob"]))
         self.share("lab", is_group=True)
         self.assertEqual(client.texts(), [])
