@@ -1,16 +1,52 @@
-"""A cache with a bound in bytes."""
+"""Caches with a bound in bytes, and the bound for all of them together."""
 
 from __future__ import annotations
 
+import os
 from collections import OrderedDict
 from collections.abc import Hashable
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
+from weakref import WeakSet
 
 # What an entry with a short key and a small value takes, with the bookkeeping.
 ENTRY_BYTES: Final = 400
+# The caches of a process take so many percent of the memory per core, because each core can have a worker.
+MEMORY_PERCENT: Final = 20
+MIN_BUDGET_BYTES: Final = 96 * 1024 * 1024
+# A full budget frees two such parts, so that the caches are rarely added up.
+_PARTS: Final = 256
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
+
+
+class Budget:
+    """A bound for several caches of one thread. The largest makes room, so that small ones lose nothing."""
+
+    def __init__(self, max_bytes: int) -> None:
+        self.caches: WeakSet[Cache[Any, Any]] = WeakSet()
+        self._max_bytes = max_bytes
+        self._free_bytes = max_bytes  # at least
+
+    @classmethod
+    def for_machine(cls, memory_bytes: int, cores: int) -> Budget:
+        return cls(max(MIN_BUDGET_BYTES, memory_bytes // cores * MEMORY_PERCENT // 100))
+
+    def spend(self, size_bytes: int) -> None:
+        """Count what a cache has just added."""
+        self._free_bytes -= size_bytes
+        if self._free_bytes >= 0:
+            return
+        caches, part_bytes = list(self.caches), self._max_bytes // _PARTS
+        while (free := self._max_bytes - sum(x.size_bytes for x in caches)) < 2 * part_bytes:
+            largest = max(caches, key=lambda each: each.size_bytes)
+            largest.shrink(max(0, largest.size_bytes - part_bytes - 1))
+        self._free_bytes = free
+
+
+_OF_PROCESS: Final = Budget.for_machine(
+    os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), os.cpu_count() or 1
+)
 
 
 class Cache(Generic[_K, _V]):
@@ -19,10 +55,14 @@ class Cache(Generic[_K, _V]):
     A value is stored with the `version` of what it was made from, such as that of a cell, and is found only
     with the same version. A value without one must never change, or be a hint that its user verifies.
 
-    Each use has a cache of its own, so that large mailboxes cannot push out the sessions.
+    Each use has a cache of its own, so that large mailboxes cannot push out the sessions. One that is used
+    outside the reactor's thread must have no `budget`.
     """
 
-    def __init__(self, max_bytes: int) -> None:
+    def __init__(self, max_bytes: int, budget: Budget | None = _OF_PROCESS) -> None:
+        self._budget = budget
+        if budget is not None:
+            budget.caches.add(self)
         self.size_bytes = 0
         self._max_bytes = max_bytes
         self._entries: OrderedDict[_K, tuple[_V, object, int]] = OrderedDict()
@@ -44,8 +84,14 @@ class Cache(Generic[_K, _V]):
         if size_bytes <= self._max_bytes:
             self._entries[key] = value, version, size_bytes
             self.size_bytes += size_bytes
-            while self.size_bytes > self._max_bytes:
-                self.size_bytes -= self._entries.popitem(last=False)[1][2]
+            if self.size_bytes > self._max_bytes:
+                self.shrink(self._max_bytes)
+            if self._budget is not None:
+                self._budget.spend(size_bytes)
+
+    def shrink(self, max_bytes: int) -> None:
+        while self.size_bytes > max_bytes:
+            self.size_bytes -= self._entries.popitem(last=False)[1][2]
 
     def discard(self, key: _K) -> None:
         if (entry := self._entries.pop(key, None)) is not None:

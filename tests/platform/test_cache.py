@@ -1,6 +1,6 @@
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.platform.cache import ENTRY_BYTES, Budget, Cache
 
 
 class CacheTests(SynchronousTestCase):
@@ -25,3 +25,30 @@ class CacheTests(SynchronousTestCase):
             cache.put(key, key)
         cache.put("b", "large", size_bytes=3 * ENTRY_BYTES)
         self.assertEqual(list(filter(cache.get, "ab")), ["a"])
+
+
+class BudgetTests(SynchronousTestCase):
+    def test_caches_stay_within_a_fifth_of_a_small_machine_and_small_ones_lose_nothing(self):
+        budget = Budget.for_machine(512_000_000, cores=1)
+        small, *large = caches = [Cache(16_000_000, budget) for _ in range(30)]
+        small.put("session", True)
+        for cache in large:
+            for key in range(200):
+                cache.put(key, True, size_bytes=100_000)
+                self.assertLessEqual(sum(each.size_bytes for each in caches), 102_400_000)
+        self.assertGreater(min(each.size_bytes for each in large), 3_000_000)
+        self.assertTrue(small.get("session") and all(each.get(199) for each in large))
+
+    def test_replaced_values_and_dropped_caches_take_no_room(self):
+        budget = Budget(4 * ENTRY_BYTES)
+        cache = Cache(4 * ENTRY_BYTES, budget)
+        for key in "abbbbbbbb":
+            cache.put(key, key)
+            Cache(ENTRY_BYTES, budget).put(key, key)
+        self.assertEqual(len(cache), 2)
+
+    def test_caches_share_a_budget_by_default(self):
+        caches = [Cache(2**60), Cache(2**60, budget=None)]
+        for each in caches:
+            each.put("a", "larger than any machine", size_bytes=2**50)
+        self.assertEqual(list(map(len, caches)), [0, 1])
