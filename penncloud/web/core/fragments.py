@@ -20,12 +20,18 @@ class Fragments:
     def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
         """Return `render(*arguments)`, which must depend on nothing else but the reader's time zone.
 
-        A macro has to be imported without context. Otherwise each page has a new one.
+        A macro has to be imported without context. Otherwise each page has a new one. An argument that can
+        hold much more than is shown needs `memory_bytes`.
         """
         key = render, reader_zone.get(), arguments
         text = self._rendered.get(key)
         if text is None:
             text = render(*arguments)
-            # The key keeps the arguments alive, which are about as large as their text.
-            self._rendered.put(key, text, size_bytes=text.__sizeof__() + len(text))
+            # The key keeps the arguments alive, which are at least about as large as their text.
+            key_bytes = max(len(text), sum(map(_known_bytes, arguments)))
+            self._rendered.put(key, text, size_bytes=text.__sizeof__() + key_bytes)
         return text
+
+
+def _known_bytes(argument: object) -> int:
+    return len(argument) if isinstance(argument, bytes) else getattr(argument, "memory_bytes", 0)
