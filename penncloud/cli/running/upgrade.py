@@ -95,7 +95,7 @@ def run(arguments: argparse.Namespace) -> int:
         try:
             await _upgrade(arguments, source, _observer(arguments, common, directory))
         finally:
-            await common.audit.stop()
+            await common.stop()
             await maybeDeferred(table.stop)
         return DONE
 

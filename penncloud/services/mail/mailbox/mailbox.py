@@ -23,7 +23,6 @@ from penncloud.services.mail.mailbox.cells import (
     DELETED,
     DRAFT,
     FLAGGED,
-    FLAGS_BY_POSITION,
     FOLDERS,
     FORWARDED,
     MAX_UID,
@@ -322,14 +321,11 @@ class Mailbox(Generic[Checked]):
     async def unread(self, limit: int, among: int = _SEARCHED_FOR_UNREAD) -> list[MailboxMessage]:
         """Return the newest unread messages among the newest ones of the inbox. Mostly they are the first."""
         found: list[MailboxMessage] = []
-        dated, last, size = FLAGS_BY_POSITION.under(INBOX), None, limit
+        dated, last, size = BY_POSITION.under(INBOX), None, limit
         while len(found) < limit and among > 0:
             page = await self.row.page(dated.before(last), min(size, among), reverse=True)
-            found += (
-                _message(INBOX, uid_at(each.key), BY_POSITION.decode(each.cell))
-                for each in page
-                if is_unread(each.value)
-            )
+            messages = (_message(INBOX, uid_at(each.key), each.value) for each in page)
+            found += (each for each in messages if each.unread)
             if not page.more:
                 break
             last, among, size = page[-1], among - len(page), max(_MESSAGES_PER_PAGE, 2 * size)
