@@ -107,6 +107,7 @@ class AdmissionTests(FrontendTests):
                 "/s/<token>/<path:path>",
                 "/s/<token>/unlock",
                 "/s/<token>/upload",
+                "/push/ws",  # The client logs in within the socket.
                 "/login",
                 "/login/code",
                 "/login/oidc",
