@@ -6,6 +6,7 @@ import os
 import socket
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import ExitStack, aclosing, suppress
+from pathlib import Path
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
@@ -64,13 +65,14 @@ class Forker:
         self._requests.setblocking(False)
         command = python_command(_PARENT, str(self._lifetime_s))
         variables = {name: os.environ[name] for name in _VARIABLES if name in os.environ}
-        with remote:
+        # It must not inherit our stderr, for whose end `up --detach` waits.
+        with remote, Path(os.devnull).open("wb") as nowhere:
             self._parent = self._reactor.spawnProcess(
                 ProcessProtocol(),
                 command[0],
                 command,
                 env=child_environment(variables),
-                childFDs={0: remote.fileno(), 1: remote.fileno(), 2: 2},
+                childFDs={0: remote.fileno(), 1: remote.fileno(), 2: nowhere.fileno()},
             )
         socket.send_fds(self._requests, [kind.encode()], descriptors)
 
