@@ -94,7 +94,8 @@ class ThreadTests(SynchronousTestCase):
         messages = {
             n: ThreadFields(str(n), (str(n // 2),), str(n), False, n) for n in range(1, 3000)
         }
-        gc.collect()
+        for _ in range(5):  # Finalizers in the garbage of earlier tests can release more.
+            gc.collect()
         collections = gc.get_stats()[0]["collections"]
         format_threads(messages)
         self.assertLessEqual(gc.get_stats()[0]["collections"], collections + 1)
