@@ -43,6 +43,7 @@ _MODULES: Final = (
     "people.group",
     "people.alias",
     "running.settings",
+    "running.dns",
     "diagnosis.audit",
     "people.token",
     "people.push",

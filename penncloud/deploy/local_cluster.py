@@ -46,6 +46,7 @@ from penncloud.deploy.configuration import (
 )
 from penncloud.deploy.configuration_duty import ConfigurationDuty
 from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
+from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.machine_removal import require_member
 from penncloud.deploy.processes import end_orphans
@@ -229,6 +230,7 @@ class LocalCluster:
             CoordinatorKeeper(
                 self._environment, agent.topology.machine, agent.directory, coordinators
             ),
+            DnsDuty(self._environment, self._layout, agent.cloud),
             Renewal(self._environment, self._layout, lambda: self.agent.topology),
         ]
 

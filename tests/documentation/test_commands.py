@@ -63,6 +63,9 @@ EXECUTED_BY = {
     r"penncloud (link (list|revoke LINK)|group set NAME --(no-)?folder)": (
         "tests.cli.people.test_leaving.LeavingCommandTests"
     ),
+    r"penncloud dns( (connect|status|replace|address|disconnect).*)?": (
+        "tests.processes.test_dns.DnsTests.test_commands"
+    ),
     r"penncloud user deletions": "tests.cli.people.test_accounts.ListTests.test_json",
     r"python -m tests\.processes\.test_mail_failures \d+": (
         "tests.processes.test_mail_failures.MailFailureTests"

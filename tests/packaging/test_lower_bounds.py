@@ -17,6 +17,7 @@ from tests.packaging.test_lock import REQUIREMENTS
 # Quick tests, and the libraries that the product uses in them.
 TESTS = {
     "cli.test_completion": "shtab",
+    "deploy.dns.test_providers.CloudflareTests": "dns-lexicon",
     "ec2.test_ec2.DeployTests.test_commands": "boto3",
     "lb.test_certificate.PublicCertificateTests.test_order": "acme josepy requests",
     "platform.test_dns.RecordTests": "dnspython",

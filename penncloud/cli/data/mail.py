@@ -31,6 +31,7 @@ from penncloud.platform.config import parse_address
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.mail.authentication.dkim_keys import KeyNotPublished
 from penncloud.services.mail.authentication.dns_records import (
@@ -261,11 +262,17 @@ def _run_rotate(arguments: argparse.Namespace) -> int:
         except KeyNotPublished as error:
             print(f"No key was created: {error}. `penncloud mail dns` shows its record.")
             return FAILED
+        report = await read_dns_report(cloud.directory)
+        if report and any(each.id == f"MX:{keys.domain}" for each in report.entries):
+            print(
+                f"Created the key {key.selector}. The cloud publishes it, and then signs with it."
+            )
+            return DONE
         print(f"Created the key {key.selector}. Add its record, which `penncloud mail dns` shows.")
         print("Keep the record of the old key for a week, for mail that is still on its way.")
         return DONE
 
-    return with_cloud(arguments, rotate)
+    return with_cloud(arguments, rotate, needs_directory=True)
 
 
 def record_checker(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -14,6 +15,7 @@ from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.cluster.certificates import CERTIFICATE_ROW
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
+from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.cluster.history import HISTORY, History
 from penncloud.services.cluster.machine_invitations import MachineInvitations
 from penncloud.services.common import Common
@@ -69,8 +71,8 @@ class ClusterFeature(Feature):
         return await read_report(self._directory)
 
     async def findings(self) -> list[Finding]:
-        report = await self.configuration()
-        return report.findings() if report is not None else []
+        reports = await both(self.configuration(), read_dns_report(self._directory))
+        return [finding for each in reports if each is not None for finding in each.findings()]
 
     async def end_administration(self, user: str) -> Mapping[str, int]:
         if self._directory is None:

@@ -16,7 +16,7 @@ from attrs import frozen
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
 from penncloud.services.formats.addresses import BadAddress, parse_address
-from penncloud.services.mail.authentication.dns_records import SERVICE_PORTS
+from penncloud.services.mail.authentication.wanted_records import SERVICE_PORTS
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError

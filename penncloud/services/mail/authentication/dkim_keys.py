@@ -89,6 +89,13 @@ class DkimKeys:
         await self._row.put_if_version(_KEYS, keys.version, [*kept, created])
         return await self._load(created)
 
+    @retry_on_conflict
+    async def forget_predecessor(self, successor: SigningKey) -> None:
+        """Delete the key before `successor`, if that is the newest. Raises Unavailable."""
+        keys = await self._row.read(_KEYS)
+        if keys.value and keys.value[-1].selector == successor.selector:
+            await self._row.put_if_version(_KEYS, keys.version, keys.value[-1:])
+
     async def _create(self) -> _StoredKey:
         today = datetime.fromtimestamp(self._environment.now(), UTC)
         selector = f"{today:%Y%m%d}-{self._environment.entropy(2).hex()}"

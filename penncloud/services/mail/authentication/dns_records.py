@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import Final, Literal
+from typing import Literal
 from urllib.parse import urlsplit
 
 from attrs import frozen
@@ -14,11 +14,12 @@ from twisted.internet.abstract import isIPAddress, isIPv6Address
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns_record import DnsRecord
 from penncloud.services.formats.addresses import ascii_domain
+from penncloud.services.mail.authentication import wanted_records as wanted
 from penncloud.services.mail.authentication.dkim import SigningKey
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.services.mail.authentication.dmarc import find_policy
-from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
 from penncloud.services.mail.authentication.spf import check_sender
 from penncloud.services.mail.authentication.sts_policies import (
     Policy,
@@ -27,13 +28,6 @@ from penncloud.services.mail.authentication.sts_policies import (
     parse_record,
 )
 
-# Services that mail programs look up (RFC 6186, RFC 8314), and their usual ports.
-SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
-_SPF: Final = '"v=spf1 mx -all"'
-_DMARC: Final = '"v=DMARC1; p=quarantine"'
-_DAV_PATH: Final = "path=/principals/"
-# A string in a TXT record.
-_STRING_CHARS: Final = 255
 # Terms of an SPF record that name other hosts than the domain's own.
 _OTHER_SENDERS = re.compile(r" \+?(?:include|ip4|ip6|a|mx|exists):| redirect=", re.I)
 
@@ -93,46 +87,31 @@ class RecordChecker:
             addresses, error = await self._addresses(self._hostname), ""
         except LookupFailed as failure:
             addresses, error = [], str(failure)
-        checks = [await _check("MX", self._domain, f"10 {self._hostname}.", self._find_mx())]
+        checks = [await _check(wanted.mx_record(self._domain, self._hostname), self._find_mx())]
         if not addresses:
             value = "public address of the mail server"
             status: Status = "unknown" if error else "missing"
             checks.append(RecordCheck("A", self._hostname, value, status, error))
         for each in addresses:
-            name = each.reverse_pointer
-            checks.append(await _check("PTR", name, f"{self._hostname}.", self._find_ptr(each)))
-        checks.append(await _check("TXT", self._domain, _SPF, self._find_spf(addresses)))
+            pointer = DnsRecord(each.reverse_pointer, "PTR", f"{self._hostname}.")
+            checks.append(await _check(pointer, self._find_ptr(each)))
+        checks.append(await _check(wanted.spf_record(self._domain), self._find_spf(addresses)))
         for key in await self._keys.all():
-            value = _quoted(key.dns_record)
-            checks.append(await _check("TXT", key.dns_name, value, self._find_dkim(key)))
-        name = f"_dmarc.{self._domain}"
-        checks.append(await _check("TXT", name, _DMARC, self._find_dmarc(name)))
-        for url in self._service_urls:
-            parts = urlsplit(url)
-            host = parts.hostname or ""
-            if not is_loopback(host):  # Programs on this machine need no record.
-                port = parts.port or SERVICE_PORTS[parts.scheme]
-                name, value = f"_{parts.scheme}._tcp.{self._domain}", f"0 1 {port} {host}."
-                checks.append(
-                    await _check("SRV", name, value, self._find_service(name, host, port))
-                )
+            checks.append(await _check(wanted.dkim_record(key), self._find_dkim(key)))
+        dmarc = wanted.dmarc_record(self._domain)
+        checks.append(await _check(dmarc, self._find_dmarc(dmarc.name)))
+        for service in wanted.service_records(self._domain, self._service_urls):
+            checks.append(await _check(service, self._find_service(service)))
         return checks
 
     async def check_calendar_records(self, web_url: str) -> list[RecordCheck]:
-        """Check the records that lead calendar and contact apps from a mail address to us (RFC 6764).
-
-        Apps accept them only for a server with TLS.
-        """
-        parts = urlsplit(web_url)
-        host, port = parts.hostname or "", parts.port or 443
-        if parts.scheme != "https" or is_loopback(host):
-            return []
-        checks = []
-        for name in (f"_{each}._tcp.{self._domain}" for each in ("caldavs", "carddavs")):
-            service = self._find_service(name, host, port)
-            checks.append(await _check("SRV", name, f"0 1 {port} {host}.", service))
-            checks.append(await _check("TXT", name, _quoted(_DAV_PATH), self._find_path(name)))
-        return checks
+        """Check the records that lead calendar and contact apps from a mail address to us."""
+        return [
+            await _check(
+                each, self._find_service(each) if each.type == "SRV" else self._find_text(each)
+            )
+            for each in wanted.calendar_records(self._domain, web_url)
+        ]
 
     async def check_app_hosts(self, web_url: str) -> list[RecordCheck]:
         """Check the names at which mail programs look for their settings.
@@ -143,25 +122,19 @@ class RecordChecker:
         if not host or is_loopback(host) or isIPAddress(host) or isIPv6Address(host):
             host = self._hostname
         return [
-            await _check("CNAME", name, f"{host}.", self._find_alias(name, host))
-            for name in app_hosts([self._domain])
+            await _check(each, self._find_alias(each.name, host))
+            for each in wanted.app_records(self._domain, host)
         ]
 
     async def check_mta_sts(self, cluster: Cluster, web_url: str) -> list[RecordCheck]:
-        """Check the records with which other servers find our policy (RFC 8461).
-
-        They fetch it only with HTTPS from port 443. Mail works without these records.
-        """
-        parts = urlsplit(web_url)
-        host = parts.hostname or ""
-        if parts.scheme != "https" or parts.port not in (None, 443) or is_loopback(host):
+        """Check the records with which other servers find our policy. Mail works without them."""
+        if not wanted.serves_policy(web_url):
             return []
         policy = await own_policy(cluster, self._domain, self._dns)
-        web, name = policy_host(self._domain), f"_mta-sts.{self._domain}"
-        value = _quoted(f"v=STSv1; id={policy.id}")
+        web, text = wanted.policy_records(self._domain, web_url, policy)
         return [
-            await _check("CNAME", web, f"{host}.", self._find_alias(web, host)),
-            await _check("TXT", name, value, self._find_policy_record(name, policy)),
+            await _check(web, self._find_alias(web.name, web.target)),
+            await _check(text, self._find_policy_record(text.name, policy)),
         ]
 
     async def _find_alias(self, name: str, host: str) -> _Finding:
@@ -203,7 +176,7 @@ class RecordChecker:
 
     async def _smart_host_advice(self) -> list[str]:
         """Only the provider knows its sending addresses. So this notices only a record without others."""
-        policies = [each for each in await self._dns.texts(self._domain) if _is_spf(each)]
+        policies = [each for each in await self._dns.texts(self._domain) if wanted.is_spf(each)]
         if any(_OTHER_SENDERS.search(each) for each in policies):
             return []
         return [
@@ -230,7 +203,7 @@ class RecordChecker:
         return _compare(self._hostname, await self._dns.names(str(address)))
 
     async def _find_spf(self, addresses: list[IPv4Address | IPv6Address]) -> _Finding:
-        policies = [text for text in await self._dns.texts(self._domain) if _is_spf(text)]
+        policies = [text for text in await self._dns.texts(self._domain) if wanted.is_spf(text)]
         if not policies:
             return "missing", ""
         sender = f"postmaster@{self._domain}"
@@ -252,33 +225,22 @@ class RecordChecker:
         texts = await self._dns.texts(name)
         return ("ok", "") if policy else _compare("", texts)
 
-    async def _find_path(self, name: str) -> _Finding:
-        return _compare(_DAV_PATH, await self._dns.texts(name))
+    async def _find_text(self, record: DnsRecord) -> _Finding:
+        return _compare(record.value, await self._dns.texts(record.name))
 
-    async def _find_service(self, name: str, host: str, port: int) -> _Finding:
-        services = await self._dns.services(name)
-        found = [f"{found_port} {found_host}" for found_host, found_port in services]
-        return _compare(f"{port} {host}", found)
+    async def _find_service(self, record: DnsRecord) -> _Finding:
+        found = [f"{port} {host}" for host, port in await self._dns.services(record.name)]
+        return _compare(f"{record.value.split()[2]} {record.target}", found)
 
 
-async def _check(kind: str, name: str, value: str, lookup: Awaitable[_Finding]) -> RecordCheck:
+async def _check(record: DnsRecord, lookup: Awaitable[_Finding]) -> RecordCheck:
     try:
-        return RecordCheck(kind, name, value, *await lookup)
+        return RecordCheck(record.type, record.name, record.zone_value, *await lookup)
     except LookupFailed as error:
-        return RecordCheck(kind, name, value, "unknown", str(error))
-
-
-def _is_spf(text: str) -> bool:
-    return text.lower().startswith("v=spf1")
+        return RecordCheck(record.type, record.name, record.zone_value, "unknown", str(error))
 
 
 def _compare(expected: str, found: list[str]) -> _Finding:
     if expected in found:
         return "ok", ""
     return "wrong" if found else "missing", ", ".join(found)
-
-
-def _quoted(text: str) -> str:
-    """Return a text as in a zone file, where long texts consist of several strings."""
-    parts = [text[at : at + _STRING_CHARS] for at in range(0, len(text), _STRING_CHARS)]
-    return " ".join(f'"{part}"' for part in parts)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from typing import Final
@@ -98,8 +98,8 @@ def parse_policy(body: bytes) -> Policy | None:
     return Policy(mode, tuple(hosts), min(int(age), MAX_AGE_S))
 
 
-async def own_policy(cluster: Cluster, domain: str, dns: DnsClient | None) -> Policy:
-    """Return the policy of one of our domains.
+def configured_policy(cluster: Cluster, mail_servers: Iterable[str] = ()) -> Policy:
+    """Return the policy of our domains. It has `mail_servers` if the configuration names none.
 
     By default, it is enforced only for names from the configuration, because answers of DNS can be forged.
     """
@@ -110,11 +110,16 @@ async def own_policy(cluster: Cluster, domain: str, dns: DnsClient | None) -> Po
             hosts.add(star + ascii_domain(rest.removesuffix(".")).lower())
     hosts = {each for each in hosts if not each.startswith(POLICY_PREFIX)}
     mode = cluster.mta_sts if cluster.mta_sts != "auto" else "enforce" if hosts else "testing"
-    domain = ascii_domain(domain).lower()
-    if not hosts and dns is not None:
+    return Policy(mode, tuple(sorted(hosts or mail_servers)), _OWN_AGE_S)
+
+
+async def own_policy(cluster: Cluster, domain: str, dns: DnsClient | None) -> Policy:
+    """Return the policy of one of our domains."""
+    domain, hosts = ascii_domain(domain).lower(), set()
+    if not configured_policy(cluster).mx and dns is not None:
         with suppress(LookupFailed):
             hosts = {host for _, host in await dns.mail_servers(domain) if host}
-    return Policy(mode, tuple(sorted(hosts or {domain})), _OWN_AGE_S)
+    return configured_policy(cluster, hosts or {domain})
 
 
 async def leads_to(dns: DnsClient, name: str, host: str) -> bool:

@@ -1,0 +1,285 @@
+"""`penncloud dns`: let the cloud keep its own DNS records."""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import sys
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from penncloud.cli._cloud import actor
+from penncloud.cli._cluster import add_cluster_options, with_cloud_access
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+    read_input,
+)
+from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.dns.admin import MAX_KEY_CHARS, DnsAdmin, NotConnected, open_dns_admin
+from penncloud.deploy.dns.state import DEFAULT_TTL_S, Connection
+from penncloud.deploy.layout import Layout
+from penncloud.platform.addresses import is_public
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.services.cluster.dns_report import (
+    PROVIDERS,
+    DnsReport,
+    Entry,
+    Provider,
+    ProviderKind,
+    read_dns_report,
+)
+
+_SHOWN_KEY_CHARS: Final = 50
+
+
+def add_to(commands: Any) -> None:
+    group = add_group(commands, "dns", "let the cloud keep its own DNS records")
+    _add_connect(group)
+    status = add_command(
+        group, "status", "show the records, and which machines are in DNS", _run_status
+    )
+    add_json_option(status)
+    replace = add_command(
+        group,
+        "replace",
+        "consent to the replacement of records that the cloud has not made",
+        _run_replace,
+        details="This also publishes a record that waits for another one.",
+        example="penncloud dns replace MX:example.org SPF:example.org",
+    )
+    replace.add_argument("ids", nargs="+", metavar="RECORD", help="as in `penncloud dns status`")
+    address = add_command(
+        group,
+        "address",
+        "give a machine its public addresses",
+        _run_address,
+        details="A machine needs this behind NAT, or to have both IPv4 and IPv6.",
+        example="penncloud dns address machine-2 203.0.113.2 2001:db8::2",
+    )
+    address.add_argument("machine", metavar="MACHINE", help="name of the machine")
+    address.add_argument(
+        "addresses",
+        nargs="*",
+        metavar="ADDRESS",
+        help="IP address (default: the machine's own again)",
+    )
+    disconnect = add_command(
+        group,
+        "disconnect",
+        "forget the provider's key, and leave the records as they are",
+        _run_disconnect,
+    )
+    for parser in (status, replace, address, disconnect):
+        add_cluster_options(parser)
+
+
+def _add_connect(group: Any) -> None:
+    parser = add_command(
+        group,
+        "connect",
+        "give the cloud the key of a DNS provider",
+        _run_connect,
+        details="It shows the changes, and asks on a terminal. Records that the cloud has not made stay,"
+        " unless you consent. Run it again to change the key or an option.",
+        example="penncloud dns connect rfc2136 --server ns1.example.org:53 --key-file penncloud.key",
+    )
+    parser.add_argument("provider", type=str.lower, choices=PROVIDERS, help="kind of provider")
+    parser.add_argument("--server", default="", help=_for_each(lambda kind: kind.server_help))
+    parser.add_argument(
+        "--key-file",
+        required=True,
+        metavar="FILE",
+        help=f"file with the key, or - for stdin. {_for_each(lambda kind: kind.key_help)}",
+    )
+    parser.add_argument(
+        "--ttl",
+        type=int,
+        default=DEFAULT_TTL_S,
+        metavar="SECONDS",
+        help="TTL of addresses, if the provider permits it (default: %(default)s)",
+    )
+    for option, metavar, text in (
+        ("--address", "ADDRESS", "public address of this machine, if it is behind NAT"),
+        ("--replace", "RECORD", "consent to replacing a record, such as MX:example.org"),
+        ("--spf-include", "DOMAIN", "SPF domain of a provider that also sends your mail"),
+    ):
+        parser.add_argument(
+            option, action="append", default=[], metavar=metavar, help=f"{text}; can be repeated"
+        )
+    parser.add_argument("--dry-run", action="store_true", help="only show the changes")
+    parser.add_argument("--yes", action="store_true", help="do not ask; this replaces no record")
+    add_cluster_options(parser)
+
+
+def _for_each(text: Callable[[ProviderKind], str]) -> str:
+    return "; ".join(f"{name}: {text(kind)}" for name, kind in PROVIDERS.items() if text(kind))
+
+
+def read_provider(name: str, server: str, key_file: str) -> Provider:
+    """Raises ConfigurationError."""
+    key = read_input(key_file, MAX_KEY_CHARS).decode("utf-8-sig", "replace")
+    return Provider(name, key, server.strip())
+
+
+def _run_connect(arguments: argparse.Namespace) -> int:
+    provider = read_provider(arguments.provider, arguments.server, arguments.key_file)
+    includes = tuple(each.removeprefix("include:") for each in arguments.spf_include)
+    connection = Connection(provider, arguments.ttl, includes)
+
+    async def connect(dns: DnsAdmin) -> int:
+        addresses, replace = arguments.address, arguments.replace
+        preview = await dns.preview(connection, addresses, replace)
+        print(report_text(preview), *_private_addresses(preview), sep="\n", flush=True)
+        if arguments.dry_run:
+            return DONE
+        if sys.stdin.isatty() and not arguments.yes:
+            if more := [each.id for each in preview.entries if _consents(each)]:
+                replace = [*replace, *more]
+                print(report_text(await dns.preview(connection, addresses, replace)))
+            if not _ask("Make these changes, and let the cloud keep the records?"):
+                raise PennCloudError("nothing was changed")
+        await dns.connect(actor(), connection, addresses, replace)
+        report = await dns.applied()
+        if report.has_failed:
+            return _show(report)
+        print(f"\nThe cloud keeps its records with {report.provider}.")
+        return DONE
+
+    return _with_admin(arguments, connect)
+
+
+def _consents(entry: Entry) -> bool:
+    return entry.needs_consent and _ask(f"Replace {', '.join(entry.foreign)} at {entry.name}?")
+
+
+def _ask(question: str) -> bool:
+    # The reactor's handler would take Ctrl-C, but cannot run before the answer.
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+    except (EOFError, KeyboardInterrupt):
+        raise PennCloudError("nothing was changed") from None
+    finally:
+        signal.signal(signal.SIGINT, handler)
+
+
+def _run_status(arguments: argparse.Namespace) -> int:
+    async def show(cloud: CloudAccess, _: Environment) -> int:
+        report = await read_dns_report(cloud)
+        if arguments.json:
+            print(format_json(dns=report))
+        elif report is None:
+            print(
+                "No provider is connected. `penncloud mail dns` shows the records to add by hand."
+            )
+        else:
+            print(f"provider: {report.provider}\nTTL of addresses: {report.ttl_s} s\n")
+            print(_machines_text(report), report_text(report), sep="\n\n")
+        return FAILED if report is not None and report.has_failed else DONE
+
+    return with_cloud_access(arguments, show)
+
+
+def _run_replace(arguments: argparse.Namespace) -> int:
+    async def replace(dns: DnsAdmin) -> int:
+        await dns.replace(actor(), arguments.ids)
+        return _show(await dns.applied())
+
+    return _with_admin(arguments, replace)
+
+
+def _run_address(arguments: argparse.Namespace) -> int:
+    async def give(dns: DnsAdmin) -> int:
+        await dns.set_addresses(actor(), arguments.machine, arguments.addresses)
+        with suppress(NotConnected):
+            return _show(await dns.applied())
+        print("This applies after `penncloud dns connect`.")
+        return DONE
+
+    return _with_admin(arguments, give)
+
+
+def _run_disconnect(arguments: argparse.Namespace) -> int:
+    async def disconnect(dns: DnsAdmin) -> int:
+        await dns.disconnect(actor())
+        print(
+            "The records stay as they are, and are yours to keep. Revoke the key at the provider."
+        )
+        return DONE
+
+    return _with_admin(arguments, disconnect)
+
+
+def _with_admin(
+    arguments: argparse.Namespace, command: Callable[[DnsAdmin], Awaitable[int]]
+) -> int:
+    config = arguments.config
+    layout = Layout(Path(config).absolute().parent.parent) if config else Layout.at(arguments.data)
+    if arguments.coordinators or (config and not layout.first_configuration("agent").exists()):
+        raise ConfigurationError(
+            "this needs the data directory of a machine that `penncloud setup`, `up` or `join` has made"
+        )
+
+    async def run(cloud: CloudAccess, environment: Environment) -> int:
+        async with open_dns_admin(environment, layout, cloud) as dns:
+            return await command(dns)
+
+    return with_cloud_access(arguments, run)
+
+
+def _show(report: DnsReport) -> int:
+    print(report_text(report))
+    return FAILED if report.has_failed else DONE
+
+
+def report_text(report: DnsReport) -> str:
+    """Return a line for each record, and what the administrator should do."""
+    rows = [(what, each.id, text) for each in report.entries for what, text in _lines(each)]
+    lines = [format_table(("STATE", "RECORD", "VALUE"), rows)]
+    if foreign := " ".join(each.id for each in report.entries if each.needs_consent):
+        lines.append(f"\nForeign records stay. To consent: penncloud dns replace {foreign}")
+    lines += [f"Note: {each}" for each in report.notes]
+    if report.error:
+        lines.append(f"The provider fails, and the cloud tries again: {report.error}")
+    return "\n".join(lines)
+
+
+def _lines(entry: Entry) -> list[tuple[str, str]]:
+    unchanged = {"foreign": "wanted", "waiting": "waiting"}.get(entry.state, "ok")
+    lines = [("foreign", each) for each in entry.foreign]
+    lines += [("remove", each) for each in entry.remove]
+    lines += [("add" if each in entry.add else unchanged, each) for each in entry.wanted]
+    if entry.id.startswith("DKIM:"):
+        lines = [(what, f"{text[:_SHOWN_KEY_CHARS]}...") for what, text in lines]
+    if entry.state == "failed" or (entry.reason and not lines):
+        lines.append((entry.state, entry.reason))
+    elif entry.reason:
+        lines[-1] = ("waiting", f"{lines[-1][1]} ({entry.reason})")
+    return lines
+
+
+def _machines_text(report: DnsReport) -> str:
+    rows = [
+        (name, ", ".join(each.addresses) or "-", "yes" if each.is_published else "no", each.problem)
+        for name, each in report.machines.items()
+    ]
+    return format_table(("MACHINE", "ADDRESSES", "IN DNS", "PROBLEM"), rows)
+
+
+def _private_addresses(report: DnsReport) -> list[str]:
+    wanted = {text.partition(" ")[2] for each in report.entries for text in each.wanted}
+    return [
+        f"Note: {address} is private. For users on the internet: penncloud dns address {name} ADDRESS"
+        for name, machine in report.machines.items()
+        for address in machine.addresses
+        if address in wanted and not is_public(address)
+    ]

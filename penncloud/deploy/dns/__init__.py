@@ -1,0 +1,12 @@
+"""The cloud keeps its own records at a provider of DNS.
+
+- `admin`: the use cases. They change the `state`, which is a record.
+- `duty`, `leader`: the agent with the `lease` probes the machines and runs the `keeper`.
+- `wanted`, `plan`, `addresses`: the decisions, without I/O. `machine` and `survey` read their inputs.
+- `zones`: the interface of providers, for `rfc2136` and `lexicon`.
+"""
+
+from typing import Final
+
+# Until it exists, an agent imports only `duty`.
+STATE_RECORD: Final = "dns/state"

@@ -1,0 +1,88 @@
+"""Decides from probes which machines are in DNS."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+# A restart of a server, or an election, is shorter.
+OUT_AFTER_S: Final = 5.0
+BACK_AFTER_S: Final = 20.0
+MAX_BACK_AFTER_S: Final = 600.0
+# Each failure within this time beyond the tolerated ones doubles the time until a machine is back.
+FLAP_MEMORY_S: Final = 3600.0
+_TOLERATED_FAILURES: Final = 2
+
+
+@frozen
+class Observation:
+    """problem: why a machine does not serve, or "". for_s: for how long it has served, or has not."""
+
+    problem: str = ""
+    for_s: float = 0.0
+    is_withdrawn: bool = False
+
+
+class Standing(msgspec.Struct, frozen=True):
+    """Whether a machine is in DNS.
+
+    problem: why it should be out. is_planned: it has not failed, but was withdrawn.
+    failed_at: the Unix times of its recent failures.
+    """
+
+    is_in: bool
+    problem: str = ""
+    failed_at: tuple[float, ...] = ()
+    is_planned: bool = False
+
+    @property
+    def back_after_s(self) -> float:
+        doublings = max(0, len(self.failed_at) - _TOLERATED_FAILURES)
+        return min(MAX_BACK_AFTER_S, BACK_AFTER_S * 2.0**doublings)
+
+
+class Rotation(msgspec.Struct, frozen=True):
+    """The standings of the machines that have a public address."""
+
+    machines: dict[str, Standing] = {}
+
+    @property
+    def members(self) -> list[str]:
+        return [name for name, each in self.machines.items() if each.is_in]
+
+    def after(self, observations: Mapping[str, Observation], now: float) -> Rotation:
+        """Return the rotation of the observed machines. It has at least one member if there are any."""
+        serving = [name for name, seen in observations.items() if not seen.problem]
+        after = {
+            name: _standing(self.machines.get(name), seen, now)
+            for name, seen in observations.items()
+        }
+        if not serving:
+            # The cause is probably the store, or the observer. Other addresses would help nobody.
+            for name in [name for name in self.members if name in after] or list(after):
+                before = self.machines.get(name, after[name])
+                after[name] = replace(before, is_in=True, problem=after[name].problem)
+        elif not any(each.is_in for each in after.values()):
+            after |= {name: Standing(True, "", after[name].failed_at) for name in serving}
+        return Rotation(after)
+
+
+def _standing(before: Standing | None, seen: Observation, now: float) -> Standing:
+    if before is None:
+        return Standing(not seen.problem, seen.problem, is_planned=seen.is_withdrawn)
+    recent = tuple(each for each in before.failed_at if now - each < FLAP_MEMORY_S)
+    before = replace(before, failed_at=recent)
+    if not seen.problem:
+        if before.is_in or seen.for_s >= before.back_after_s:
+            return Standing(True, "", recent)
+        text = f"it returns when it has served for {before.back_after_s:g} s"
+        if len(recent) > _TOLERATED_FAILURES:
+            text += f", because it has failed {len(recent)} times within an hour"
+        return replace(before, problem=text)
+    if seen.is_withdrawn or not before.is_in:
+        return Standing(False, seen.problem, recent, seen.is_withdrawn)
+    return Standing(False, seen.problem, (*recent, now)) if seen.for_s >= OUT_AFTER_S else before

@@ -1,0 +1,258 @@
+"""The administrator's use cases for DNS. They change the state, and the leading agent does the rest."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from ipaddress import ip_address
+from typing import Final
+
+from msgspec import structs
+from twisted.internet.task import deferLater
+
+from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.dns.machine import Machine, agent_hosts, open_machine
+from penncloud.deploy.dns.plan import Owned
+from penncloud.deploy.dns.state import Challenges, Connection, DnsState, read_state, update_state
+from penncloud.deploy.dns.survey import Facts, Survey
+from penncloud.deploy.dns.wanted import challenge_name
+from penncloud.deploy.dns.zones import ProviderFailed
+from penncloud.deploy.layout import Layout
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.services.cluster.dns_report import PROVIDERS, RECORD, DnsReport, read_dns_report
+from penncloud.store.coordinator.records import update_record
+from penncloud.store.table import Unavailable
+
+APPLY_TIMEOUT_S: Final = 120.0
+MAX_TTL_S: Final = 86_400
+MAX_KEY_CHARS: Final = 16 * 1024
+MAX_ADDRESSES: Final = 4
+# SPF permits ten lookups (RFC 7208, 4.6.4).
+MAX_SPF_INCLUDES: Final = 8
+MAX_CHALLENGES_PER_NAME: Final = 2
+MAX_CHALLENGE_CHANGES_PER_HOUR: Final = 20
+_CHALLENGE: Final = re.compile(r"[A-Za-z0-9_-]{43}")  # RFC 8555, 8.4
+_DOMAIN: Final = re.compile(r"([A-Za-z0-9_-]{1,63}\.){1,10}[A-Za-z0-9-]{1,63}")
+_POLL_S: Final = 0.25
+
+
+class NotConnected(PennCloudError):
+    def __init__(self) -> None:
+        super().__init__("no provider of DNS is connected: see `penncloud dns connect`")
+
+
+class DnsAdmin:
+    """Methods raise PennCloudError. `addresses` are the public ones of this machine.
+
+    `replace` and `ids` name entries. Consent covers the foreign records that these have at that moment.
+    """
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self._cloud = machine.cloud
+        self._now = machine.environment.now
+
+    async def preview(
+        self, connection: Connection, addresses: Sequence[str] = (), replace: Sequence[str] = ()
+    ) -> DnsReport:
+        """Return what `connect` would do."""
+        state = self._connected(await read_state(self._cloud), connection, addresses)
+        survey = await self._survey(state)
+        state = _consent(survey, state, replace)(state)
+        return survey.report(state, survey.plan(state))
+
+    async def connect(
+        self,
+        actor: str,
+        connection: Connection,
+        addresses: Sequence[str] = (),
+        replace: Sequence[str] = (),
+    ) -> None:
+        """Let the cloud keep its records, if the provider accepts the key. This also changes a key."""
+        state = self._connected(await read_state(self._cloud), connection, addresses)
+        consent = _consent(await self._survey(state), state, replace)
+        target = ", ".join([repr(connection.provider), *addresses, *replace])
+        await self._change(
+            actor,
+            "connect DNS",
+            target,
+            lambda x: consent(self._connected(x, connection, addresses)),
+        )
+
+    async def replace(self, actor: str, ids: Sequence[str]) -> None:
+        """Consent to the removal of foreign records, or to records that wait for others."""
+        state = await read_state(self._cloud)
+        consent = _consent(await self._survey(state), state, ids)
+        await self._change(actor, "replace DNS records", ", ".join(ids), consent)
+
+    async def set_addresses(self, actor: str, machine: str, addresses: Sequence[str]) -> None:
+        """Give a machine its public addresses. Without any, it has its own again."""
+        known = agent_hosts(await self._cloud.view())
+        if machine not in known:
+            raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")
+        target = f"{machine}: {', '.join(addresses) or 'its own'}"
+        await self._change(
+            actor, "set public address", target, lambda x: _with_addresses(x, machine, addresses)
+        )
+
+    async def disconnect(self, actor: str) -> None:
+        """Forget the key. The records stay as they are."""
+        connection = (await read_state(self._cloud)).connection
+        if connection is None:
+            raise NotConnected
+
+        def forget(state: DnsState) -> DnsState:
+            return DnsState(addresses=state.addresses, owned=state.owned)
+
+        await self._change(actor, "disconnect DNS", repr(connection.provider), forget)
+        await update_record(self._cloud, RECORD, lambda _: b"")
+
+    async def set_challenges(self, texts: Mapping[str, Sequence[str]]) -> None:
+        """Replace the texts for ACME, by host, and wait for the provider. A frontend may ask for this."""
+        wanted = {host: sorted(set(each)) for host, each in texts.items() if each}
+        certified = self._machine.site().certified_hosts
+        for host, values in wanted.items():
+            if host not in certified:
+                raise ConfigurationError(f"{host} is not in acme_names")
+            if len(values) > MAX_CHALLENGES_PER_NAME or not all(map(_CHALLENGE.fullmatch, values)):
+                raise ConfigurationError(f"these are not challenges for {host}")
+
+        def change(state: DnsState) -> DnsState:
+            if state.connection is None:
+                raise NotConnected
+            if not (wanted or state.challenges.texts):
+                return state
+            times = [each for each in state.challenges.changed_at if self._now() - each < 3600]
+            if wanted and len(times) >= MAX_CHALLENGE_CHANGES_PER_HOUR:
+                raise PennCloudError("too many challenges within an hour")
+            challenges = Challenges(wanted, (*times, self._now()))
+            return structs.replace(state, challenges=challenges, revision=state.revision + 1)
+
+        await update_state(self._cloud, change)
+        report = await self.applied()
+        entries = {each.name: each for each in report.entries}
+        for name in map(challenge_name, wanted):
+            if report.error or name not in entries:
+                raise ProviderFailed(report.error or f"the provider has no zone for {name}")
+            if (entry := entries[name]).state != "ok":
+                raise ProviderFailed(
+                    f"cannot set {name}: {entry.reason or ', '.join(entry.foreign)}"
+                )
+
+    async def applied(self, timeout_s: float = APPLY_TIMEOUT_S) -> DnsReport:
+        """Wait until an agent has dealt with all changes so far. The report can have an error."""
+        clock, state = self._machine.environment.reactor, await read_state(self._cloud)
+        if state.connection is None:
+            raise NotConnected
+        deadline = clock.seconds() + timeout_s
+        while True:
+            report = await read_dns_report(self._cloud)
+            if report is not None and report.revision >= state.revision:
+                return report
+            if clock.seconds() >= deadline:
+                why = report.error if report and report.error else "see `penncloud dns status`"
+                raise Unavailable(
+                    f"the change is stored, but not in DNS after {timeout_s:g} s: {why}"
+                )
+            await deferLater(clock, _POLL_S)
+
+    def _connected(
+        self, state: DnsState, connection: Connection, addresses: Sequence[str]
+    ) -> DnsState:
+        _check(connection)
+        if addresses:
+            state = _with_addresses(state, self._machine.name, addresses)
+        return structs.replace(state, connection=connection, failures=0, retry_at=0.0)
+
+    async def _survey(self, state: DnsState) -> Survey:
+        if state.connection is None:
+            raise NotConnected
+        machine = self._machine
+        site, zones = machine.site(), machine.zones(state.connection.provider)
+        if "." not in site.domains[0]:
+            raise ConfigurationError(f"the cloud's domain, {site.domains[0]}, is not a name in DNS")
+        facts = Facts(
+            site,
+            await machine.key_records(site, {}),
+            await machine.addresses(await self._cloud.view(), state.addresses),
+            await machine.floating_addresses(state.addresses),
+        )
+        survey = Survey(zones, facts, state, self._now())
+        await survey.read(state)
+        return survey
+
+    async def _change(
+        self, actor: str, action: str, target: str, change: Callable[[DnsState], DnsState]
+    ) -> None:
+        await update_state(
+            self._cloud, lambda x: structs.replace(change(x), revision=x.revision + 1)
+        )
+        await self._machine.audit.record(actor, action, target)
+
+
+@asynccontextmanager
+async def open_dns_admin(
+    environment: Environment, layout: Layout, cloud: CloudAccess
+) -> AsyncIterator[DnsAdmin]:
+    """Raises ConfigurationError."""
+    async with open_machine(environment, layout, cloud) as machine:
+        yield DnsAdmin(machine)
+
+
+def _check(connection: Connection) -> None:
+    provider = connection.provider
+    kind = PROVIDERS.get(provider.name)
+    if kind is None:
+        raise ConfigurationError(f"the provider must be one of {', '.join(PROVIDERS)}")
+    if not provider.key.strip() or len(provider.key) > MAX_KEY_CHARS:
+        raise ConfigurationError(f"the key must be {kind.key_help}")
+    if kind.needs_server and not provider.server:
+        raise ConfigurationError(f"the server is missing: {kind.server_help}")
+    if provider.server and not kind.server_help:
+        raise ConfigurationError(f"{kind.title} takes no server")
+    if not 1 <= connection.ttl_s <= MAX_TTL_S:
+        raise ConfigurationError(f"the TTL must be between 1 and {MAX_TTL_S} seconds")
+    includes = connection.spf_includes
+    if len(includes) > MAX_SPF_INCLUDES or not all(map(_DOMAIN.fullmatch, includes)):
+        raise ConfigurationError(
+            f"SPF can include up to {MAX_SPF_INCLUDES} domains, such as _spf.example.net"
+        )
+
+
+def _with_addresses(state: DnsState, machine: str, texts: Sequence[str]) -> DnsState:
+    addresses = sorted({_parse_address(each) for each in texts})
+    if len(addresses) > MAX_ADDRESSES:
+        raise ConfigurationError(f"a machine can have up to {MAX_ADDRESSES} addresses")
+    given = state.addresses | {machine: addresses}
+    return structs.replace(state, addresses={name: each for name, each in given.items() if each})
+
+
+def _parse_address(text: str) -> str:
+    try:
+        address = ip_address(text.strip(" ,[]"))
+    except ValueError:
+        raise ConfigurationError(f"“{text}” is not an IP address") from None
+    if address.is_unspecified or address.is_multicast or address.is_link_local or "%" in text:
+        raise ConfigurationError(f"users cannot reach a machine at {address}")
+    return str(address)
+
+
+def _consent(survey: Survey, state: DnsState, ids: Sequence[str]) -> Callable[[DnsState], DnsState]:
+    """Return the change that gives the cloud the present foreign records of these entries."""
+    plan = survey.plan(state)
+    known = {each.id.lower(): each.id for each in plan.entries}
+    try:
+        chosen = {known[each.lower().rstrip(".,")] for each in ids}
+    except KeyError as error:
+        others = ", ".join(each.id for each in plan.entries if each.needs_consent) or "none"
+        raise ConfigurationError(
+            f"there is no record {error}; these need consent: {others}"
+        ) from None
+    given: dict[str, Owned] = {x.record.key: x for each in chosen for x in plan.foreign[each]}
+    after = survey.plan(structs.replace(state, owned=state.owned | given))
+    waiting = {each.id for each in after.entries if each.id in chosen and each.reason}
+    return lambda present: structs.replace(
+        present, owned=present.owned | given, consents=tuple(sorted({*present.consents, *waiting}))
+    )

@@ -1,0 +1,52 @@
+"""The agent's duty to keep the cloud's DNS records."""
+
+from __future__ import annotations
+
+from contextlib import AsyncExitStack, suppress
+from typing import Final
+
+from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.dns import STATE_RECORD
+from penncloud.deploy.dns.loop import Loop
+from penncloud.deploy.layout import Layout
+from penncloud.platform.environment import Environment
+from penncloud.rpc.errors import CallFailed
+from penncloud.store.coordinator.records import read_record
+from penncloud.store.table import Unavailable
+
+IDLE_INTERVAL_S: Final = 3.0
+
+
+class DnsDuty:
+    """Only reads one record, until the administrator uses `penncloud dns`."""
+
+    def __init__(self, environment: Environment, layout: Layout, cloud: CloudAccess) -> None:
+        self._environment = environment
+        self._layout = layout
+        self._cloud = cloud
+        self._loop = Loop(environment.reactor, IDLE_INTERVAL_S, self._check)
+        self._work: AsyncExitStack | None = None
+
+    def start(self) -> None:
+        self._loop.start()
+
+    async def stop(self) -> None:
+        self._loop.stop()
+        if self._work is not None:
+            await self._work.aclose()
+
+    async def _check(self) -> None:
+        with suppress(CallFailed, Unavailable):  # Others report these.
+            if self._work is None and (await read_record(self._cloud, STATE_RECORD)).value:
+                await self._begin()
+
+    async def _begin(self) -> None:
+        from penncloud.deploy.dns.leader import Candidate
+        from penncloud.deploy.dns.machine import open_machine
+
+        work = AsyncExitStack()
+        opening = open_machine(self._environment, self._layout, self._cloud)
+        candidate = Candidate(await work.enter_async_context(opening))
+        candidate.start()
+        work.callback(candidate.stop)
+        self._work = work

@@ -1,0 +1,134 @@
+"""Providers with an HTTP API, through dns-lexicon.
+
+The library blocks without time limits and is large, so each call is a process: `lexicon_child`.
+"""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+from twisted.internet.defer import Deferred
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.internet.error import ProcessExitedAlready
+from twisted.internet.protocol import ProcessProtocol
+from twisted.python.failure import Failure
+
+from penncloud.deploy.dns.lexicon_child import Answer, Request
+from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.python_children import child_environment, python_command
+from penncloud.services.cluster.dns_report import PROVIDERS, Provider
+
+TIMEOUT_S: Final = 30.0
+TIMEOUT_PER_CHANGE_S: Final = 10.0
+# Without a password, because reports show it.
+_URL: Final = re.compile(r"https?://[^\s/@]+(/\S*)?")
+_AWS_LINE: Final = re.compile(r"(aws_[a-z_]+)[ \t]*=[ \t\"']*([^\s\"']+)", re.I)
+
+
+class LexiconZones:
+    """See `Zones`. Raises ConfigurationError."""
+
+    def __init__(self, reactor: Any, provider: Provider) -> None:
+        if provider.server and not _URL.fullmatch(provider.server):
+            raise ConfigurationError(
+                "the server must be a URL, such as https://ns.example.org:8081"
+            )
+        self._reactor = reactor
+        self._provider = provider
+        self._options = _options(provider)
+
+    async def find_zone(self, name: str) -> str:
+        return (await self._call(find=name)).zone
+
+    async def read(self, zone: str, names: Sequence[str]) -> Listing:
+        return dict((await self._call(zone=zone, names=list(names))).records)
+
+    async def apply(self, zone: str, changes: Sequence[Change]) -> dict[str, str]:
+        return (await self._call(zone=zone, changes=list(changes))).refused
+
+    async def _call(self, **fields: Any) -> Answer:
+        request = Request(self._provider.name, self._options, **fields)
+        child = _Child(msgspec.json.encode(request))
+        command = python_command("penncloud.deploy.dns.lexicon_child")
+        title = PROVIDERS[self._provider.name].title
+        timeout_s = TIMEOUT_S + TIMEOUT_PER_CHANGE_S * len(request.changes)
+        try:
+            self._reactor.spawnProcess(child, command[0], command, env=self._variables())
+            output = await child.output.addTimeout(timeout_s, self._reactor)
+            answer = msgspec.json.decode(output, type=Answer)
+        except DeferredTimeout as error:
+            raise ProviderFailed(f"{title} does not answer within {timeout_s:g} s") from error
+        except (OSError, msgspec.DecodeError) as error:
+            raise ProviderFailed(f"the process that asks {title} has failed") from error
+        if answer.error:
+            raise ProviderFailed(f"{title}: {answer.error}", answer.retry_after_s)
+        return answer
+
+    def _variables(self) -> dict[str, str]:
+        """All machines must behave alike, whatever each has configured for S3."""
+        variables = {name: each for name, each in os.environ.items() if not name.startswith("AWS_")}
+        variables |= {
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "AWS_CONFIG_FILE": os.devnull,
+            "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
+            "AWS_DEFAULT_REGION": "us-east-1",
+            "AWS_RETRY_MODE": "standard",
+        }
+        if self._provider.server:
+            variables["AWS_ENDPOINT_URL"] = self._provider.server
+        return child_environment(variables)
+
+
+def _options(provider: Provider) -> dict[str, str]:
+    """Return the options of the library. The names of secrets begin with `auth_`."""
+    key = provider.key.strip()
+    if provider.name == "route53":
+        lines = {name.lower(): value for name, value in reversed(_AWS_LINE.findall(key))}
+        with suppress(KeyError):
+            return {
+                "auth_access_key": lines["aws_access_key_id"],
+                "auth_access_secret": lines["aws_secret_access_key"],
+                "private_zone": "false",
+            }
+    elif provider.name == "google":
+        with suppress(msgspec.DecodeError):
+            msgspec.json.decode(key, type=dict)
+            return {
+                "auth_service_account_info": f"base64::{base64.b64encode(key.encode()).decode()}"
+            }
+    elif key.isascii() and key.isprintable():
+        return {"auth_token": key, "pdns_server": provider.server, "api_protocol": "rest"}
+    raise ConfigurationError(f"the key must be {PROVIDERS[provider.name].key_help}")
+
+
+class _Child(ProcessProtocol):
+    """Gets the request through stdin, where other users cannot read the key."""
+
+    transport: Any
+
+    def __init__(self, request: bytes) -> None:
+        self._request = request
+        self._received = bytearray()
+        self.output: Deferred[bytes] = Deferred(self._kill)
+
+    def connectionMade(self) -> None:
+        self.transport.write(self._request)
+        self.transport.closeStdin()
+
+    def outReceived(self, data: bytes) -> None:
+        self._received += data
+
+    def processEnded(self, reason: Failure) -> None:
+        if not self.output.called:
+            self.output.callback(bytes(self._received))
+
+    def _kill(self, _: object) -> None:
+        with suppress(ProcessExitedAlready):
+            self.transport.signalProcess("KILL")

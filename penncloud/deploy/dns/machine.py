@@ -1,0 +1,210 @@
+"""What a machine finds out for DNS: the configuration, the DKIM keys, and the addresses of all machines."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from ipaddress import ip_address
+from typing import Final
+from urllib.parse import urlsplit
+
+from attrs import evolve
+from msgspec.structs import replace
+from twisted.internet.defer import maybeDeferred
+from twisted.names.common import ResolverBase
+
+from penncloud.deploy import serving
+from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.configuration import current_value, read_cluster, read_topology
+from penncloud.deploy.dns.lexicon import LexiconZones
+from penncloud.deploy.dns.plan import Owned
+from penncloud.deploy.dns.rfc2136 import Rfc2136Zones
+from penncloud.deploy.dns.wanted import Site
+from penncloud.deploy.dns.zones import Zones, is_within
+from penncloud.deploy.layout import Layout
+from penncloud.platform.addresses import is_loopback, is_public
+from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.services.base.audit.log import AuditLog
+from penncloud.services.cluster.dns_report import Provider
+from penncloud.services.cluster.floating_address import read_floating
+from penncloud.services.formats.addresses import ascii_domain
+from penncloud.services.mail.authentication.dkim_keys import DkimKeys
+from penncloud.services.mail.authentication.sts_policies import configured_policy
+from penncloud.services.mail.authentication.wanted_records import dkim_record
+from penncloud.store.client.connect import connect_table
+from penncloud.store.client.directory import ClusterView
+from penncloud.store.coordinator.machines import machine_of
+from penncloud.store.table import Table
+
+# After this time in DNS, all mail servers have seen a new key, and sign with it.
+KEY_SETTLED_S: Final = 86_400.0
+# Frontends can write the keys, and must not choose other names in the zone that way.
+_SELECTOR: Final = re.compile(r"[0-9]{8}-[0-9a-f]{4}")
+_HOST: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]*")
+_LOOKUP_KEPT_S: Final = 300.0
+
+
+class Machine:
+    """A data directory with its connections. Methods raise PennCloudError."""
+
+    def __init__(
+        self, environment: Environment, layout: Layout, cloud: CloudAccess, table: Table
+    ) -> None:
+        topology = read_topology(layout)
+        if topology is None:
+            raise ConfigurationError(f"{layout.root} is not the data directory of a cloud")
+        self.environment = environment
+        self.cloud = cloud
+        self.name = topology.machine
+        self.audit = AuditLog(table, environment)
+        self._listens_everywhere = topology.host in ("0.0.0.0", "::")
+        self._layout = layout
+        self._table = table
+        self._keys: dict[str, DkimKeys] = {}
+        self._lookups: dict[str, tuple[float, list[str]]] = {}
+
+    def zones(self, provider: Provider) -> Zones:
+        if provider.name == "rfc2136":
+            return Rfc2136Zones(self.environment.reactor, provider.server, provider.key)
+        return LexiconZones(self.environment.reactor, provider)
+
+    async def probe(self, name: str, view: ClusterView) -> str:
+        """Return why a machine cannot serve, or "". See `serving.probe`."""
+        ports = serving.public_ports(self._layout)
+        nodes = [each for each in view.nodes if machine_of(each) == name]
+        web, mail = ([each.port for each in nodes if each.role == role] for role in ("lb", "smtp"))
+        if any(its and not {each.port for each in ports} & set(its) for its in (web, mail)):
+            # It has other ports than this machine, and the view has only these.
+            ports = [replace(ports[0], port=each) for each in web[:1]]
+            ports += [serving.PublicPort("smtp", each) for each in mail[:1]]
+        return await serving.probe(self.environment.reactor, agent_hosts(view)[name], ports)
+
+    def withdrawal(self) -> str:
+        return serving.withdrawal(self._layout)
+
+    def site(self) -> Site:
+        cluster = read_cluster(self._layout)
+        certified = [_name(each) for each in cluster.acme_names]
+        mail_host = _name(self._setting("smtp", "hostname") or cluster.domain)
+        domains = list(dict.fromkeys(map(_name, cluster.domains)))
+        accepted = current_value(self._layout, (), "http", "host_names") or ()
+        names = (each.lower().removesuffix(".") for each in accepted if _HOST.fullmatch(each))
+        named = [each for each in names if any(is_within(each, domain) for domain in domains)]
+        hosts = list(dict.fromkeys([*certified, *named, mail_host]))
+
+        def public(key: str) -> str:
+            """Without `acme_names`, the URLs have the address of one machine."""
+            url = urlsplit(self._setting("http", key))
+            return f"{url.scheme}://{hosts[0]}{f':{url.port}' if url.port else ''}"
+
+        return Site(
+            domains=domains,
+            hosts=hosts,
+            mail_host=mail_host,
+            web_url=public("lb_url"),
+            service_urls=[public("imap_url"), public("submission_url")],
+            policy=configured_policy(cluster, [mail_host]),
+            certified_hosts=certified,
+            smart_host=self._setting("smtp", "smart_host"),
+        )
+
+    def _setting(self, section: str, key: str) -> str:
+        return str(current_value(self._layout, (), section, key) or "")
+
+    async def key_records(self, site: Site, owned: Mapping[str, Owned]) -> list[DnsRecord]:
+        """Return the DKIM records. A key is deleted when its successor has long been `owned`."""
+        records = []
+        for domain in site.domains:
+            if domain not in self._keys:
+                no_dns = DnsClient(ResolverBase())
+                self._keys[domain] = DkimKeys(self._table, self.environment, no_dns, domain)
+            keys = [
+                x for x in (await self._keys[domain].all())[-2:] if _SELECTOR.fullmatch(x.selector)
+            ]
+            newest = owned.get(dkim_record(keys[1]).key) if len(keys) == 2 else None
+            if newest and newest.is_published_for(KEY_SETTLED_S, self.environment.now()):
+                await self._keys[domain].forget_predecessor(keys[1])
+            records += [dkim_record(each) for each in keys]
+        return records
+
+    async def floating_addresses(self, given: Mapping[str, Sequence[str]]) -> list[str]:
+        """Return the floating address, if any. A private one is behind the router with the `given` ones."""
+        floating = await read_floating(self.cloud)
+        if floating is None:
+            return []
+        router = sorted({each for addresses in given.values() for each in addresses})
+        address = floating.setting.address
+        return router if router and not is_public(address) else [address]
+
+    async def addresses(
+        self, view: ClusterView, given: Mapping[str, Sequence[str]]
+    ) -> dict[str, list[str]]:
+        """Return the addresses at which users reach each machine.
+
+        Users of a public address cannot reach a private one, so these are not mixed unless they are given.
+        """
+        found = {
+            name: list(given.get(name) or await self._addresses_of(host))
+            for name, host in agent_hosts(view).items()
+        }
+        if not any(is_public(each) for addresses in found.values() for each in addresses):
+            return found
+        return {
+            name: [each for each in addresses if name in given or is_public(each)]
+            for name, addresses in found.items()
+        }
+
+    async def _addresses_of(self, host: str) -> list[str]:
+        if is_loopback(host) and self._listens_everywhere:
+            return _address_of_default_route()
+        with suppress(ValueError):
+            return [str(ip_address(host.strip("[]")))]
+        now: float = self.environment.reactor.seconds()
+        due, addresses = self._lookups.get(host, (now, []))
+        if now >= due:
+            with suppress(OSError):
+                found = await self.environment.run_in_thread(socket.getaddrinfo, host, None)
+                # Debian's hosts file has a loopback address for the machine's own name.
+                addresses = sorted(
+                    x for x in {str(each[4][0]) for each in found} if not is_loopback(x)
+                )
+            self._lookups[host] = (now + _LOOKUP_KEPT_S, addresses)
+        return addresses
+
+
+@asynccontextmanager
+async def open_machine(
+    environment: Environment, layout: Layout, cloud: CloudAccess
+) -> AsyncIterator[Machine]:
+    """Raises ConfigurationError."""
+    cluster = read_cluster(layout)
+    credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
+    table = connect_table(evolve(environment, credentials=credentials), cluster)
+    table.start()
+    try:
+        yield Machine(environment, layout, cloud, table)
+    finally:
+        await maybeDeferred(table.stop)
+
+
+def agent_hosts(view: ClusterView) -> dict[str, str]:
+    """Return the address of each machine within the cloud, by name."""
+    return dict(sorted((machine_of(x), x.host) for x in view.nodes if x.role == "agent"))
+
+
+def _name(text: str) -> str:
+    return ascii_domain(text.removesuffix(".")).lower()
+
+
+def _address_of_default_route() -> list[str]:
+    """Connecting a UDP socket only chooses the route, and sends nothing."""
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as unused:
+        unused.connect(("203.0.113.1", 9))
+        return [unused.getsockname()[0]]
+    return []

@@ -1,0 +1,75 @@
+"""The record with the provider's key, the administrator's choices, and what the cloud owns in DNS."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from penncloud.deploy.dns import STATE_RECORD
+from penncloud.deploy.dns.addresses import Rotation
+from penncloud.deploy.dns.plan import Owned
+from penncloud.services.cluster.dns_report import PROVIDERS, Provider
+from penncloud.store.coordinator.records import RecordReader, Records, read_record, update_record
+
+DEFAULT_TTL_S: Final = 30
+
+
+class Connection(msgspec.Struct, frozen=True):
+    """ttl_s: that of addresses. spf_includes: the domains of others who send the cloud's mail."""
+
+    provider: Provider
+    ttl_s: int = DEFAULT_TTL_S
+    spf_includes: tuple[str, ...] = ()
+
+    @property
+    def permitted_ttl_s(self) -> int:
+        return max(self.ttl_s, PROVIDERS[self.provider.name].min_ttl_s)
+
+
+class Challenges(msgspec.Struct, frozen=True):
+    """The texts for ACME by host name, and the Unix times of their recent changes."""
+
+    texts: dict[str, list[str]] = {}
+    changed_at: tuple[float, ...] = ()
+
+
+class DnsState(msgspec.Struct, frozen=True):
+    """The contents of the record.
+
+    revision: increases with each use case, so that an agent notices that its plan is outdated.
+    addresses: the public addresses that machines were given.
+    owned: the records that the cloud has made or was given, by `DnsRecord.key`.
+    consents: the ids of entries to publish although they would wait for other records.
+    withdrawn: why machines are going away.
+    failures: those of the provider in a row. It gets no request before the Unix time `retry_at`.
+    """
+
+    connection: Connection | None = None
+    revision: int = 0
+    addresses: dict[str, list[str]] = {}
+    owned: dict[str, Owned] = {}
+    consents: tuple[str, ...] = ()
+    challenges: Challenges = Challenges()
+    rotation: Rotation = Rotation()
+    withdrawn: dict[str, str] = {}
+    failures: int = 0
+    retry_at: float = 0.0
+
+
+async def read_state(records: RecordReader) -> DnsState:
+    return _decode((await read_record(records, STATE_RECORD)).value)
+
+
+async def update_state(records: Records, change: Callable[[DnsState], DnsState]) -> DnsState:
+    """See `update_record`."""
+
+    def changed(data: bytes) -> bytes:
+        return msgspec.json.encode(change(_decode(data)), order="sorted")
+
+    return _decode(await update_record(records, STATE_RECORD, changed))
+
+
+def _decode(data: bytes) -> DnsState:
+    return msgspec.json.decode(data or b"{}", type=DnsState)

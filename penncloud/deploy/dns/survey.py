@@ -1,0 +1,167 @@
+"""Reads the cloud's names in all zones of a provider, and describes what it has found."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.deploy.dns.plan import Owned, Plan
+from penncloud.deploy.dns.state import DnsState
+from penncloud.deploy.dns.wanted import Site, Slot, Wishes, wanted_slots
+from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed, Zones, is_within
+from penncloud.platform.dns_record import ADDRESS_TYPES, DnsRecord
+from penncloud.services.cluster.dns_report import DnsReport, MachineEntry
+
+CHALLENGES_KEPT_S: Final = 1800.0
+
+
+@frozen
+class Facts:
+    """The inputs beside `DnsState`. `machines` has their public addresses by name."""
+
+    site: Site
+    keys: Sequence[DnsRecord]
+    machines: Mapping[str, list[str]]
+    floating: Sequence[str]
+
+    def members(self, state: DnsState) -> list[str]:
+        """Return the machines whose addresses are wanted."""
+        chosen = [each for each in state.rotation.members if self.machines.get(each)]
+        return [] if self.floating else chosen or list(self.machines)
+
+    def wishes(self, state: DnsState, now: float) -> Wishes:
+        assert state.connection is not None
+        challenges = state.challenges
+        is_recent = now < max(challenges.changed_at, default=0) + CHALLENGES_KEPT_S
+        return Wishes(
+            self.site,
+            self._addresses(self.members(state)),
+            self._addresses(self.machines),
+            state.connection.permitted_ttl_s,
+            self.keys,
+            state.connection.spf_includes,
+            challenges.texts if is_recent else {},
+        )
+
+    def _addresses(self, names: Iterable[str]) -> list[str]:
+        return sorted({*self.floating, *(each for name in names for each in self.machines[name])})
+
+
+class Survey:
+    """What a provider has at the cloud's names, after `read`. Methods raise ProviderFailed.
+
+    known_zones: a cache of zones by name. only_addresses: leave out the other records, to be quick.
+    """
+
+    def __init__(
+        self,
+        zones: Zones,
+        facts: Facts,
+        state: DnsState,
+        now: float,
+        *,
+        known_zones: dict[str, str] | None = None,
+        only_addresses: bool = False,
+    ) -> None:
+        self._zones = zones
+        self._facts = facts
+        self._now = now
+        self._known_zones = {} if known_zones is None else known_zones
+        self._only_addresses = only_addresses
+        self._wishes = facts.wishes(state, now)
+        self._slots: list[Slot] = []
+        self._zone_by_name: dict[str, str] = {}
+        self._present: Listing = {}
+
+    async def read(self, state: DnsState) -> None:
+        site = self._facts.site
+        slots = [x for x in wanted_slots(self._wishes) if x.kind == "A" or not self._only_addresses]
+        names = {each.name for each in slots}
+        if not self._only_addresses:
+            names |= {each.record.name for each in state.owned.values()}
+        self._zone_by_name = {x: zone for x in sorted(names) if (zone := await self._zone_of(x))}
+        if not (self._zone_by_name or self._only_addresses):
+            raise ProviderFailed(
+                f"the provider has no zone for {site.domains[0]}, or the key may not read it"
+            )
+        self._slots = [each for each in slots if each.name in self._zone_by_name]
+        self._present = {}
+        for zone in sorted(set(self._zone_by_name.values())):
+            within = [name for name, its in self._zone_by_name.items() if its == zone]
+            self._present |= await self._zones.read(zone, within)
+
+    async def _zone_of(self, name: str) -> str:
+        site = self._facts.site
+        bases = [each for each in (*site.hosts, *site.domains) if is_within(name, each)]
+        base = max(bases, key=len, default=name)
+        if base not in self._known_zones:
+            self._known_zones[base] = await self._zones.find_zone(base)
+        return self._known_zones[base]
+
+    def covers(self, owned: Owned) -> bool:
+        """Return whether `plan` decides about a record."""
+        is_read = owned.record.name in self._zone_by_name
+        return is_read and (owned.kind == "A" or not self._only_addresses)
+
+    def plan(self, state: DnsState, refused: Mapping[str, str] | None = None) -> Plan:
+        return Plan(
+            self._wishes,
+            self._slots,
+            self._present,
+            owned={key: each for key, each in state.owned.items() if self.covers(each)},
+            now=self._now,
+            consents=state.consents,
+            refused=refused,
+        )
+
+    async def apply(self, changes: Sequence[Change]) -> dict[str, str]:
+        """See `Zones.apply`."""
+        refused: dict[str, str] = {}
+        for zone in dict.fromkeys(self._zone_by_name[each.name] for each in changes):
+            within = [each for each in changes if self._zone_by_name[each.name] == zone]
+            refused |= await self._zones.apply(zone, within)
+        return refused
+
+    def report(self, state: DnsState, plan: Plan) -> DnsReport:
+        assert state.connection is not None
+        ttls = {
+            record: ttl_s
+            for record, ttl_s in self._present.items()
+            if record.type in ADDRESS_TYPES and record.key in plan.owned
+        }
+        published = {each.value for each in ttls}
+        return DnsReport(
+            repr(state.connection.provider),
+            max([self._wishes.ttl_s, *ttls.values()]),
+            state.revision,
+            plan.entries,
+            {name: self._machine(name, state, published) for name in self._facts.machines},
+            notes=self._notes(plan),
+        )
+
+    def _machine(self, name: str, state: DnsState, published: set[str]) -> MachineEntry:
+        addresses = self._facts.machines[name]
+        if name not in self._facts.members(state):
+            published = published - set(self._wishes.addresses)  # Machines can share a router.
+        standing = state.rotation.machines.get(name)
+        problem = standing.problem if standing else ""
+        if not (addresses or self._facts.floating):
+            problem = f"its public address is unknown: use `penncloud dns address {name} ADDRESS`"
+        is_planned = standing is not None and standing.is_planned
+        return MachineEntry(addresses, not published.isdisjoint(addresses), problem, is_planned)
+
+    def _notes(self, plan: Plan) -> list[str]:
+        site = self._facts.site
+        notes = [
+            f"the provider has no zone for {name}, so keep its records by hand"
+            for name in dict.fromkeys([*site.hosts, *site.domains])
+            if name not in self._zone_by_name
+        ]
+        has_spf = any(each.kind == "SPF" for each in plan.owned.values())
+        if site.smart_host and has_spf and not self._wishes.spf_includes:
+            notes.append(
+                f"SPF does not name {site.smart_host}: repeat `penncloud dns connect` with --spf-include"
+            )
+        return notes

@@ -1,0 +1,124 @@
+"""The records that the cloud wants in DNS."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+from urllib.parse import urlsplit
+
+from attrs import frozen
+
+from penncloud.platform.dns_record import DnsRecord
+from penncloud.services.mail.authentication import wanted_records as records
+from penncloud.services.mail.authentication.sts_policies import Policy
+
+# For all records but addresses and challenges.
+STEADY_TTL_S: Final = 300
+
+
+@frozen
+class Site:
+    """The names in the configuration. `hosts` get addresses; they include `mail_host`."""
+
+    domains: Sequence[str]
+    hosts: Sequence[str]
+    mail_host: str
+    web_url: str
+    service_urls: Sequence[str]
+    policy: Policy
+    certified_hosts: Sequence[str] = ()
+    smart_host: str = ""
+
+
+@frozen
+class Wishes:
+    """All that decides about the records.
+
+    addresses: those to which users are sent.
+    own_addresses: those of all machines, because one that is out of DNS may still send mail.
+    keys: the DKIM records. challenges: the texts for ACME by host.
+    """
+
+    site: Site
+    addresses: Sequence[str]
+    own_addresses: Sequence[str]
+    ttl_s: int
+    keys: Sequence[DnsRecord] = ()
+    spf_includes: Sequence[str] = ()
+    challenges: Mapping[str, Sequence[str]] = {}
+
+
+@frozen
+class Slot:
+    """The records of one name with one purpose (`kind`).
+
+    needs: ids of earlier slots. While one of these is not the cloud's, this one could do harm.
+    """
+
+    kind: str
+    name: str
+    records: Sequence[DnsRecord]
+    needs: Sequence[str] = ()
+    ttl_s: int = STEADY_TTL_S
+
+    @property
+    def id(self) -> str:
+        return f"{self.kind}:{self.name}"
+
+
+def wanted_slots(wishes: Wishes) -> list[Slot]:
+    """Return all slots, each after those that it needs."""
+    site = wishes.site
+    slots = [
+        Slot("A", host, [DnsRecord.of_address(host, x) for x in wishes.addresses], (), wishes.ttl_s)
+        for host in site.hosts
+    ]
+    slots += [_slot("DKIM", each) for each in wishes.keys]
+    for domain in site.domains:
+        slots += _domain_slots(wishes, domain)
+    if site.mail_host not in site.domains:
+        # Automatic replies have no envelope sender, so SPF checks the server's name (RFC 7208, 2.4).
+        slots.append(_slot("SPF", _spf(wishes, site.mail_host, "a"), f"A:{site.mail_host}"))
+    for host, texts in wishes.challenges.items():
+        name = challenge_name(host)
+        slots.append(
+            Slot("ACME", name, [DnsRecord(name, "TXT", x) for x in texts], (), wishes.ttl_s)
+        )
+    return [each for each in slots if not (each.kind == "CNAME" and each.name in site.hosts)]
+
+
+def challenge_name(host: str) -> str:
+    return f"_acme-challenge.{host}"  # RFC 8555, 8.4
+
+
+def _domain_slots(wishes: Wishes, domain: str) -> Iterator[Slot]:
+    site = wishes.site
+    web_host = urlsplit(site.web_url).hostname or ""
+    mail, web = f"MX:{domain}", f"A:{web_host}"
+    # Without an MX record, mail goes to the domain's own address anyway (RFC 5321, 5.1).
+    server = [] if site.mail_host == domain else [f"A:{site.mail_host}"]
+    yield _slot("MX", records.mx_record(domain, site.mail_host), *server)
+    yield _slot("SPF", _spf(wishes, domain, "mx"), mail)
+    yield _slot("DMARC", records.dmarc_record(domain), mail, f"SPF:{domain}")
+    for each in (
+        *records.service_records(domain, site.service_urls),
+        *records.calendar_records(domain, site.web_url),
+        *records.app_records(domain, web_host),
+    ):
+        yield _slot(each.type, each, mail, web)
+    if records.serves_policy(site.web_url):
+        alias, text = records.policy_records(domain, site.web_url, site.policy)
+        yield _slot("CNAME", alias, mail, web)
+        yield _slot("MTA-STS", text, mail, web, f"CNAME:{alias.name}")
+
+
+def _slot(kind: str, record: DnsRecord, *needs: str) -> Slot:
+    return Slot(kind, record.name, [record], needs)
+
+
+def _spf(wishes: Wishes, name: str, first: str) -> DnsRecord:
+    addresses = [f"ip{6 if ':' in each else 4}:{each}" for each in wishes.own_addresses]
+    includes = [f"include:{each}" for each in wishes.spf_includes]
+    # Only its provider knows from which addresses a smart host sends.
+    rest = "?all" if wishes.site.smart_host and not includes else "-all"
+    return records.spf_record(name, [first, *addresses, *includes, rest])

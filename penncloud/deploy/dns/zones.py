@@ -1,0 +1,56 @@
+"""The interface of a provider of DNS. A provider lists and applies, and decides nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Protocol
+
+import msgspec
+
+from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.errors import PennCloudError
+
+TYPES: Final = ("A", "AAAA", "CNAME", "MX", "SRV", "TXT")
+# The type of a record which says that a name belongs to another name server.
+DELEGATION: Final = "NS"
+
+# Records with their TTLs.
+Listing = dict[DnsRecord, int]
+
+
+class ProviderFailed(PennCloudError):
+    """The provider does not answer, does not accept the key, or asks for a pause."""
+
+    def __init__(self, text: str, retry_after_s: float = 0.0) -> None:
+        super().__init__(text)
+        self.retry_after_s = retry_after_s
+
+
+class Change(msgspec.Struct, frozen=True):
+    """A change of one name. A record in `add` that exists gets the TTL, if the provider can do that."""
+
+    id: str
+    name: str
+    add: tuple[DnsRecord, ...]
+    remove: tuple[DnsRecord, ...]
+    ttl_s: int
+
+
+class Zones(Protocol):
+    """The zones of an account. Methods end in bounded time, and raise ProviderFailed."""
+
+    async def find_zone(self, name: str) -> str:
+        """Return the zone to which a name belongs, or "" if the account has none."""
+        ...
+
+    async def read(self, zone: str, names: Sequence[str]) -> Listing:
+        """Return the records of these names that have one of `TYPES`, without those of wildcards."""
+        ...
+
+    async def apply(self, zone: str, changes: Sequence[Change]) -> dict[str, str]:
+        """Make the changes in order. Return the reasons for those that were refused, by id."""
+        ...
+
+
+def is_within(name: str, domain: str) -> bool:
+    return f".{name}".endswith(f".{domain}")

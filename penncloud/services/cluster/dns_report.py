@@ -1,0 +1,160 @@
+"""The providers of DNS, and the agents' report about the records that they keep there."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+from attrs import frozen
+
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.findings import Finding
+from penncloud.store.coordinator.records import PUBLIC, RecordReader, read_record
+
+RECORD: Final = f"{PUBLIC}dns"
+SUBJECT: Final = "DNS"
+
+EntryState = Literal["ok", "change", "foreign", "waiting", "failed"]
+
+
+@frozen
+class ProviderKind:
+    """What a provider needs and permits. Without `server_help`, it has a fixed address.
+
+    check_every_s: the interval at which the zone is read although the cloud has not changed.
+    """
+
+    title: str
+    key_help: str
+    server_help: str = ""
+    needs_server: bool = False
+    min_ttl_s: int = 1
+    check_every_s: float = 300.0
+
+
+PROVIDERS: Final = {
+    "rfc2136": ProviderKind(
+        "a name server with dynamic updates",
+        "a TSIG key as tsig-keygen writes it",
+        "HOST:PORT of the primary name server",
+        needs_server=True,
+        check_every_s=30.0,
+    ),
+    "powerdns": ProviderKind(
+        "PowerDNS", "the API key", "URL of the API", needs_server=True, check_every_s=60.0
+    ),
+    "route53": ProviderKind(
+        "Amazon Route 53",
+        "the lines aws_access_key_id=ID and aws_secret_access_key=SECRET",
+        "URL of another endpoint than Amazon's",
+    ),
+    "cloudflare": ProviderKind(
+        "Cloudflare", "an API token that can read zones and edit DNS", min_ttl_s=60
+    ),
+    "google": ProviderKind("Google Cloud DNS", "the JSON key of a service account"),
+    "hetzner": ProviderKind("Hetzner", "an API token of the project", min_ttl_s=60),
+    "gandi": ProviderKind("Gandi", "a personal access token", min_ttl_s=300),
+}
+
+
+class Provider(msgspec.Struct, frozen=True):
+    """An account: one of `PROVIDERS`, and the text of the key file."""
+
+    name: str
+    key: str
+    server: str = ""
+
+    def __repr__(self) -> str:
+        return f"{self.name} {self.server}".strip()
+
+
+class Entry(msgspec.Struct, frozen=True):
+    """The records of one name with one purpose. The lists have texts of the form `TYPE value`.
+
+    foreign: records that the cloud has not made, and that consent would remove.
+    reason: why it is "waiting" for other records, or why the change has "failed".
+    """
+
+    id: str
+    name: str
+    state: EntryState
+    wanted: list[str] = []
+    add: list[str] = []
+    remove: list[str] = []
+    foreign: list[str] = []
+    reason: str = ""
+
+    @property
+    def needs_consent(self) -> bool:
+        return bool(self.foreign)
+
+
+class MachineEntry(msgspec.Struct, frozen=True):
+    """A machine with its public addresses.
+
+    is_published: whether DNS has an address because of it.
+    problem: why it should not. is_planned: the cause is an upgrade, or that it leaves.
+    """
+
+    addresses: list[str]
+    is_published: bool
+    problem: str = ""
+    is_planned: bool = False
+
+
+class DnsReport(msgspec.Struct, frozen=True):
+    """The state at the provider. It contains no secrets.
+
+    ttl_s: the longest TTL that the addresses have there.
+    revision: that of the administrator's latest change which the agents have dealt with.
+    error: why the latest attempt has failed. The other fields are older then.
+    notes: warnings with their remedies.
+    """
+
+    provider: str
+    ttl_s: int
+    revision: int = 0
+    entries: list[Entry] = []
+    machines: dict[str, MachineEntry] = {}
+    error: str = ""
+    notes: list[str] = []
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.error) or any(each.state == "failed" for each in self.entries)
+
+    def findings(self) -> list[Finding]:
+        status = "see `penncloud dns status`"
+        problems = []
+        if self.error:
+            advice = "the cloud tries again; if the key has changed, repeat `penncloud dns connect`"
+            problems.append((f"the records cannot be kept: {self.error}", advice, "provider"))
+        if failed := [each for each in self.entries if each.state == "failed"]:
+            text = f"cannot change {', '.join(each.id for each in failed)}: {failed[0].reason}"
+            problems.append((text, f"check the rights of the key, and {status}", "refused"))
+        if foreign := [each.id for each in self.entries if each.needs_consent]:
+            text = f"the cloud leaves records of others alone: {', '.join(foreign)}"
+            problems.append((text, f"{status}; `penncloud dns replace` gives consent", "foreign"))
+        for name, machine in self.machines.items():
+            if machine.problem and not machine.is_planned:
+                where = "is still in DNS" if machine.is_published else "is out of DNS"
+                problems.append((f"{name} {where}: {machine.problem}", status, name))
+        if self.notes:
+            problems.append(("; ".join(self.notes), status, "notes"))
+        return [Finding("warn", SUBJECT, *each) for each in problems] or [
+            Finding("ok", SUBJECT, f"the cloud keeps its records with {self.provider}")
+        ]
+
+
+def decode_dns_report(data: bytes) -> DnsReport | None:
+    return msgspec.json.decode(data, type=DnsReport) if data else None
+
+
+async def read_dns_report(records: RecordReader | None) -> DnsReport | None:
+    """Return None if no provider is connected. Raises Unavailable."""
+    if records is None:
+        return None
+    try:
+        return decode_dns_report((await read_record(records, RECORD)).value)
+    except CallFailed:
+        return None  # Coordinators of 0.3 have no records.

@@ -1,0 +1,81 @@
+"""The DNS records of a mail domain. `dns_records` checks them, and `deploy.dns` publishes them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+from urllib.parse import urlsplit
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.dns_record import DnsRecord
+from penncloud.services.mail.authentication.dkim import SigningKey
+from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
+from penncloud.services.mail.authentication.sts_policies import Policy
+
+# Services that mail programs look up (RFC 6186, RFC 8314), and their usual ports.
+SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
+
+
+def mx_record(domain: str, hostname: str) -> DnsRecord:
+    return DnsRecord(domain, "MX", f"10 {hostname}.")
+
+
+def spf_record(name: str, terms: Iterable[str] = ("mx", "-all")) -> DnsRecord:
+    return DnsRecord(name, "TXT", " ".join(["v=spf1", *terms]))
+
+
+def is_spf(text: str) -> bool:
+    return text.lower().startswith("v=spf1")
+
+
+def dkim_record(key: SigningKey) -> DnsRecord:
+    return DnsRecord(key.dns_name, "TXT", key.dns_record)
+
+
+def dmarc_record(domain: str) -> DnsRecord:
+    return DnsRecord(f"_dmarc.{domain}", "TXT", "v=DMARC1; p=quarantine")
+
+
+def service_records(domain: str, urls: Iterable[str]) -> list[DnsRecord]:
+    """Return the records for mail programs. `urls` are such as imaps://cloud.example.org."""
+    return [
+        DnsRecord(
+            f"_{url.scheme}._tcp.{domain}",
+            "SRV",
+            f"0 1 {url.port or SERVICE_PORTS[url.scheme]} {url.hostname}.",
+        )
+        for url in map(urlsplit, urls)
+        if not is_loopback(url.hostname or "")  # Programs on this machine need no record.
+    ]
+
+
+def calendar_records(domain: str, web_url: str) -> list[DnsRecord]:
+    """Return the records for calendar and contact apps (RFC 6764), which accept them only with TLS."""
+    url = urlsplit(web_url)
+    if url.scheme != "https" or is_loopback(url.hostname or ""):
+        return []
+    values = {"SRV": f"0 1 {url.port or 443} {url.hostname}.", "TXT": "path=/principals/"}
+    return [
+        DnsRecord(f"_{service}._tcp.{domain}", kind, value)
+        for service in ("caldavs", "carddavs")
+        for kind, value in values.items()
+    ]
+
+
+def app_records(domain: str, web_host: str) -> list[DnsRecord]:
+    """Return the names at which mail programs look for their settings."""
+    return [DnsRecord(name, "CNAME", f"{web_host}.") for name in app_hosts([domain])]
+
+
+def serves_policy(web_url: str) -> bool:
+    """Return whether other servers can fetch an MTA-STS policy: only with HTTPS from port 443."""
+    url = urlsplit(web_url)
+    return url.scheme == "https" and url.port in (None, 443) and not is_loopback(url.hostname or "")
+
+
+def policy_records(domain: str, web_url: str, policy: Policy) -> tuple[DnsRecord, DnsRecord]:
+    """Return the name of the policy's web server, and the record with its id (RFC 8461)."""
+    return (
+        DnsRecord(policy_host(domain), "CNAME", f"{urlsplit(web_url).hostname}."),
+        DnsRecord(f"_mta-sts.{domain}", "TXT", f"v=STSv1; id={policy.id}"),
+    )

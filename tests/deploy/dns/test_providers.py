@@ -1,0 +1,183 @@
+"""The providers, with real servers where there are any."""
+
+import io
+import json
+from unittest.mock import patch
+from urllib.parse import urlsplit
+
+import requests
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+from twisted.internet import reactor
+from twisted.trial.unittest import SynchronousTestCase, TestCase
+
+from penncloud.deploy.dns.lexicon import LexiconZones
+from penncloud.deploy.dns.lexicon_child import Request, answer
+from penncloud.deploy.dns.rfc2136 import Rfc2136Zones, parse_key
+from penncloud.deploy.dns.zones import Change, ProviderFailed
+from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.cluster.dns_report import Provider
+from tests.deploy.dns.servers import Bind, PowerDns, Route53, tsig_key
+
+ZONE = "example.test"
+FIRST, SECOND, SIXTH = (
+    DnsRecord.of_address(f"cloud.{ZONE}", each)
+    for each in ("192.0.2.1", "192.0.2.2", "2001:db8::1")
+)
+MX = DnsRecord(ZONE, "MX", f"10 cloud.{ZONE}.")
+SPF = DnsRecord(ZONE, "TXT", "v=spf1 mx -all")
+UNRELATED = DnsRecord(ZONE, "TXT", "verification=" + "x" * 300)
+KEY = DnsRecord(f"a._domainkey.{ZONE}", "TXT", "v=DKIM1; p=" + "A" * 400)
+SERVICE = DnsRecord(f"_imaps._tcp.{ZONE}", "SRV", f"0 1 993 cloud.{ZONE}.")
+ALIAS = DnsRecord(f"autoconfig.{ZONE}", "CNAME", "cloud.other.test.")
+BEFORE_ALIAS = DnsRecord(ALIAS.name, "A", "192.0.2.9")
+
+
+def change(add=(), remove=(), ttl_s=300):
+    name = (*add, *remove)[0].name
+    return Change(name, name, tuple(add), tuple(remove), ttl_s)
+
+
+def zones_of(provider):
+    if provider.name == "rfc2136":
+        return Rfc2136Zones(reactor, provider.server, provider.key)
+    return LexiconZones(reactor, provider)
+
+
+class RealServerTests(TestCase):
+    async def check_changes(self, server):
+        zones = zones_of(server.provider)
+        self.assertEqual(await zones.find_zone(FIRST.name), ZONE)
+        self.assertEqual(await zones.find_zone("unknown.test"), "")
+        groups = [FIRST, SECOND, SIXTH], [MX], [SPF, UNRELATED], [KEY], [SERVICE], [BEFORE_ALIAS]
+        self.assertEqual(await zones.apply(ZONE, [change(each) for each in groups]), {})
+        changes = [
+            change([FIRST], [SECOND, SIXTH], 30),
+            change([], [SPF]),
+            change([ALIAS], [BEFORE_ALIAS]),
+        ]
+        self.assertEqual(await zones.apply(ZONE, changes), {})
+        self.assertEqual(
+            await zones.read(ZONE, [each[0].name for each in groups]),
+            {FIRST: 30} | dict.fromkeys([MX, UNRELATED, KEY, SERVICE, ALIAS], 300),
+        )
+
+    async def check_failures(self, server, wrong_key):
+        with self.assertRaisesRegex(ProviderFailed, "not accept"):
+            await zones_of(replace(server.provider, key=wrong_key)).find_zone(ZONE)
+        server.stop()
+        with self.assertRaisesRegex(ProviderFailed, "does not answer|cannot connect"):
+            await zones_of(server.provider).read(ZONE, [ZONE])
+
+    async def test_bind(self):
+        server = Bind(self)
+        await self.check_changes(server)
+        self.assertEqual(await zones_of(server.provider).find_zone(ALIAS.name), ZONE)
+        await self.check_failures(server, tsig_key())
+
+    async def test_powerdns(self):
+        server = PowerDns(self)
+        await self.check_changes(server)
+        self.assertEqual(server.lookup(KEY.name, "TXT"), [KEY.zone_value])
+        await self.check_failures(server, "wrong")
+
+    async def test_route53(self):
+        await self.check_changes(Route53(self))
+
+    async def test_wildcards_are_not_records_of_a_name(self):
+        server = Bind(self, "* CNAME web.unknown.test.\ncloud A 192.0.2.1\n*.cloud A 192.0.2.7")
+        found = await zones_of(server.provider).read(ZONE, [FIRST.name, ALIAS.name, KEY.name])
+        self.assertEqual(found, {FIRST: 3600})
+
+    async def test_delegated_name_is_recognized(self):
+        zones = zones_of(Bind(self, "_domainkey NS ns").provider)
+        self.assertEqual([each.type for each in await zones.read(ZONE, [KEY.name])], ["NS"])
+
+    async def test_refusal_stops_only_its_change(self):
+        server = Bind(self, '@ TXT "v=spf1 " "mx -all"', types="TXT")
+        refused = await zones_of(server.provider).apply(ZONE, [change([FIRST]), change([], [SPF])])
+        self.assertEqual(refused, {FIRST.name: f"{server.provider.server} answers REFUSED"})
+        self.assertEqual(server.lookup(ZONE, "TXT"), [])
+
+
+class KeyTests(SynchronousTestCase):
+    def test_comments_and_order(self):
+        key = parse_key(
+            '# key "old"\r\nkey k. { /* x */ secret "ab//";\r\n algorithm HMAC-SHA512; };'
+        )
+        self.assertEqual(
+            (str(key.name), key.secret, str(key.algorithm)), ("k.", b"i\xbf\xff", "hmac-sha512.")
+        )
+
+    @settings(derandomize=True, deadline=None, database=None)
+    @given(st.text(), st.text())
+    def test_any_text_is_a_key_or_refused(self, name, secret):
+        try:
+            parse_key(f'key "{name}" {{ algorithm hmac-sha256; secret "{secret}"; }};')
+        except ConfigurationError as error:
+            self.assertIn("tsig-keygen", str(error))
+
+    def test_incomplete_accounts_are_refused(self):
+        for provider in (
+            Provider("route53", "aws_access_key_id=x"),
+            Provider("google", "file::key.json"),
+            Provider("cloudflare", "two\nlines"),
+            Provider("powerdns", "key", "powerdns.socket"),
+        ):
+            self.assertRaises(ConfigurationError, LexiconZones, None, provider)
+
+
+class CloudflareTests(SynchronousTestCase):
+    """The library has a fixed address, so its transport is replaced."""
+
+    def ask(self, listed=(), status=200, **fields):
+        self.sent = []
+
+        def send(_, request, **__):
+            path = urlsplit(request.url).path
+            if request.method != "GET":
+                self.sent.append(
+                    (request.method, path.rpartition("/")[2], json.loads(request.body))
+                )
+            result = [{"name": ZONE, "id": "z"}] if path.endswith("/zones") else listed
+            response = requests.Response()
+            response.status_code, response.headers["Retry-After"] = status, "120"
+            body = {"success": True, "result": result, "result_info": {"page": 1, "total_pages": 1}}
+            response.raw = io.BytesIO(json.dumps(body).encode())
+            return response
+
+        with patch("requests.Session.send", send):
+            return answer(Request("cloudflare", {"auth_token": "t0ken"}, zone=ZONE, **fields))
+
+    def test_records_without_priorities_are_recognized(self):
+        contents = {
+            MX: MX.target,
+            SERVICE: f"1 993 {MX.target}",
+            KEY: KEY.zone_value,
+            SPF: SPF.value,
+        }
+        listed = [
+            {"id": "1", "name": each.name, "type": each.type, "content": content, "ttl": 1}
+            for each, content in contents.items()
+        ]
+        found = self.ask(listed, names=[each.name for each in contents]).records
+        self.assertEqual([each.key for each, _ in found], [each.key for each in contents])
+
+    def test_adds_before_it_removes(self):
+        listed = [{"id": "old", "name": ZONE, "type": "MX", "content": "mx.other.test", "ttl": 1}]
+        self.ask(listed, changes=[change([MX], [DnsRecord(ZONE, "MX", "mx.other.test")])])
+        body = {
+            "type": "MX",
+            "name": ZONE,
+            "content": MX.target,
+            "data": None,
+            "ttl": 300,
+            "priority": 10,
+        }
+        self.assertEqual(self.sent, [("POST", "dns_records", body), ("DELETE", "old", {})])
+
+    def test_rate_limit_is_passed_on(self):
+        found = self.ask(status=429)
+        self.assertEqual((found.error, found.retry_after_s), ("too many requests", 120))
