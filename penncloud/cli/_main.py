@@ -65,6 +65,7 @@ _MODULES: Final = (
     "backups.backup_plan",
     "backups.restore",
     "running.node",
+    "running.address",
     "running.lb",
     "running.coordinator",
     "diagnosis.tablet",

@@ -43,12 +43,16 @@ class CloudAccess(Records, Protocol):
         ...
 
 
+def as_administrator(environment: Environment, cluster: Cluster) -> Environment:
+    credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
+    return evolve(environment, credentials=credentials)
+
+
 def connect_cloud(
     environment: Environment, layout: Layout, cluster: Cluster, deadline_s: float = DEADLINE_S
 ) -> CloudClient:
     """Return a machine's `CloudAccess`, which the caller starts and stops. Raises ConfigurationError."""
-    credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
-    administrator = evolve(environment, credentials=credentials)
+    administrator = as_administrator(environment, cluster)
     if not cluster.store.url:
         return CoordinatorClient(administrator, cluster, deadline_s, renew_s=_RENEW_S)
     key = read_records_key(layout.tls)

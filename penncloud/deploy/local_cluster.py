@@ -47,6 +47,7 @@ from penncloud.deploy.configuration import (
 from penncloud.deploy.configuration_duty import ConfigurationDuty
 from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
 from penncloud.deploy.dns.duty import DnsDuty
+from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.machine_removal import require_member
 from penncloud.deploy.processes import end_orphans
@@ -226,6 +227,7 @@ class LocalCluster:
             self._environment, self._layout, agent, self._has_login_page
         )
         return [
+            FloatingDuty(self._environment, self._layout, agent),
             self._configuration,
             CoordinatorKeeper(
                 self._environment, agent.topology.machine, agent.directory, coordinators

@@ -28,6 +28,9 @@ SERVICES: Final = (*ROLES, "agent")
 SINGLE: Final = "single"
 # The service of a data directory whose servers have processes of their own.
 MACHINE: Final = "machine"
+# For each connection to this socket, systemd starts a keeper of the floating address.
+KEEPER_SOCKET: Final = "/run/penncloud-address.socket"
+_KEEPER: Final = "penncloud-address"
 
 _UNIT_DIRECTORY: Final = PurePosixPath("/etc/systemd/system")
 _SYSUSERS: Final = PurePosixPath("/etc/sysusers.d/penncloud.conf")
@@ -141,6 +144,7 @@ def plan_directory(
         _UNIT_DIRECTORY / unit: service(kind, Paths(bin_, data, writable), ports),
         _UNIT_DIRECTORY / TARGET: target(),
         _SYSUSERS: sysusers(),
+        **{_UNIT_DIRECTORY / name: text for name, text in keeper_units(bin_).items()},
     }
     return Installation(files, (unit, TARGET), (data,), ())
 
@@ -198,6 +202,7 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
         f"Description=PennCloud {_DESCRIPTIONS[role]}",
         "Wants=network-online.target",
         "After=network-online.target",
+        *[f"Wants={_KEEPER}.socket", f"After={_KEEPER}.socket"] * (role in (SINGLE, MACHINE)),
         f"PartOf={TARGET}",
         "# Restart without limit: a port or disk may become available later.",
         "StartLimitIntervalSec=0",
@@ -255,8 +260,11 @@ def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
     if role in ("agent", SINGLE, MACHINE):
         lines.append("# For backups, where the user may write. A directory with - may be missing.")
         lines.append("ReadWritePaths=" + " ".join(f"-{each}" for each in WRITABLE_PLACES))
+    return [*lines, *_restrictions(bind, "AF_INET AF_INET6 AF_UNIX")]
+
+
+def _restrictions(capabilities: str, address_families: str) -> list[str]:
     return [
-        *lines,
         "ProtectHome=yes",
         "PrivateTmp=yes",
         "PrivateDevices=yes",
@@ -268,12 +276,12 @@ def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
         "ProtectKernelModules=yes",
         "ProtectKernelTunables=yes",
         "NoNewPrivileges=yes",
-        f"CapabilityBoundingSet={bind}",
-        f"AmbientCapabilities={bind}",
+        f"CapabilityBoundingSet={capabilities}",
+        f"AmbientCapabilities={capabilities}",
         "LockPersonality=yes",
         "KeyringMode=private",
         "RemoveIPC=yes",
-        "RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX",
+        f"RestrictAddressFamilies={address_families}",
         "RestrictNamespaces=yes",
         "RestrictRealtime=yes",
         "RestrictSUIDSGID=yes",
@@ -283,6 +291,47 @@ def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
         "SystemCallFilter=~@privileged",
         "SystemCallErrorNumber=EPERM",
     ]
+
+
+def keeper_units(bin_: PurePosixPath = _DEFAULT_BIN) -> dict[str, str]:
+    """Return the units of `floating.keeper` by name. No process runs until the cloud has a floating address.
+
+    A keeper is neither root nor the user of the servers, and may change only the network.
+    """
+    socket = [
+        "[Unit]",
+        "Description=PennCloud socket for the floating address",
+        "StopWhenUnneeded=yes",
+        "",
+        "[Socket]",
+        f"ListenStream={KEEPER_SOCKET}",
+        f"SocketGroup={USER}",
+        "SocketMode=0660",
+        "RemoveOnStop=yes",
+        "Accept=yes",
+        "MaxConnections=4",
+    ]
+    keeper = [
+        "[Unit]",
+        "Description=PennCloud keepalived for the floating address",
+        "CollectMode=inactive-or-failed",
+        "",
+        "[Service]",
+        f"ExecStart={bin_}/penncloud address keeper",
+        "StandardInput=socket",
+        "StandardError=journal",
+        "DynamicUser=yes",
+        "KillMode=mixed",
+        "TimeoutStopSec=10",
+        "UMask=0077",
+        *_restrictions(
+            "CAP_NET_ADMIN CAP_NET_RAW", "AF_INET AF_INET6 AF_UNIX AF_NETLINK AF_PACKET"
+        ),
+    ]
+    return {
+        f"{_KEEPER}.socket": "\n".join(socket) + "\n",
+        f"{_KEEPER}@.service": "\n".join(keeper) + "\n",
+    }
 
 
 def target() -> str:

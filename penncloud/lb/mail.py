@@ -70,7 +70,7 @@ class MailBalancer:
         self._rotations = {
             name: ServerRotation(environment.reactor, name) for name in set(_ROLES.values())
         }
-        self._listening: list[IListeningPort] = []
+        self.listening: list[IListeningPort] = []
         self._clients: set[_Client] = set()
         self._rejections = RejectionLog(environment.reactor, self.log)
         Gauge(
@@ -86,13 +86,13 @@ class MailBalancer:
         for service, port in self._ports.items():
             if port:
                 factory = _ClientFactory(self, service)
-                self._listening.append(
+                self.listening.append(
                     await listen(self.environment.reactor, self._host, port, factory)
                 )
 
     async def stop(self) -> None:
         """Close all connections."""
-        for listening in self._listening:
+        for listening in self.listening:
             await maybeDeferred(listening.stopListening)
         for client in list(self._clients):
             client.transport.abortConnection()

@@ -20,6 +20,7 @@ from penncloud.platform.config import Cluster, Lb, Role
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.floating_ports import FloatingPorts
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.listening import listen, port_of
 from penncloud.platform.tls import over_tls
@@ -72,6 +73,17 @@ class LbNode:
         self._listening: IListeningPort | None = None
         self._clear_listening: IListeningPort | None = None
         self._plain_listening: IListeningPort | None = None
+        self._floating_ports = FloatingPorts(
+            environment.reactor,
+            cluster.tls_dir,
+            role.host,
+            lambda: (
+                self._listening,
+                self._clear_listening,
+                self._plain_listening,
+                *self._mail.listening,
+            ),
+        )
         self._subscription: Subscription | None = None
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None
@@ -114,6 +126,7 @@ class LbNode:
         if role.plain_port:
             self._plain_listening = await listen(reactor, role.host, role.plain_port, self._site)
         await self._mail.start()
+        self._floating_ports.start()
         self._subscription = self._directory.subscribe(self._update)
         me = identity("lb", self._role, self.port, self._environment.pid)
         self._registration = self._directory.register(me)
@@ -139,6 +152,7 @@ class LbNode:
             await self._registration.stop()
         if self._subscription is not None:
             self._subscription.stop()
+        await self._floating_ports.stop()
         for listening in (self._listening, self._clear_listening, self._plain_listening):
             if listening is not None:
                 await maybeDeferred(listening.stopListening)

@@ -171,6 +171,12 @@ class Proxy:
             channel.forceAbortClient()
         await self.connections.close()
 
+    def host_for(self, head: Head, channel: ClientChannel) -> str:
+        """Return the balancer's name for a request, or the floating address if the request uses that."""
+        name = head.first(b"Host").partition(b":")[0].decode("ascii", "replace")
+        is_other = name != self.host and name[-1:].isdigit() and name == channel.getHost().host
+        return name if is_other else self.host
+
     def choose(self, head: Head, failed: Collection[str] = ()) -> NodeInfo | None:
         return self.frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)
 
@@ -315,8 +321,9 @@ class ProxyRequest(BodilessRequest):
             self._request_id,
             frontend.proxy_token,
         )
-        if frontend.host != self._proxy.host:
-            headers.append((BALANCER_HOST_HEADER, self._proxy.host.encode()))
+        host = self._proxy.host_for(self.head, self.channel)
+        if frontend.host != host:
+            headers.append((BALANCER_HOST_HEADER, host.encode()))
         body = self._body
         length = 0 if body is None else body.length
         responding = connection.request(self.method, self.uri, headers, length, self._write_body)

@@ -74,7 +74,7 @@ class _DirectForwarding:
 
     def hosts(self) -> list[str]:
         if is_address(self._frontend.host):
-            return [self._proxy.host]
+            return [self._proxy.host_for(self._head, self._channel)]
         # Over a connection, the frontend would accept the address for which its name stands.
         return [self._proxy.host, self._channel.getHost().host]
 

@@ -19,6 +19,7 @@ from penncloud.platform.config import Cluster, Role, Smtp
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.floating_ports import FloatingPorts
 from penncloud.platform.listening import PortTaken, listen, port_of
 from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import over_tls
@@ -136,6 +137,12 @@ class SmtpNode:
         self._settings_metric = SettingsMetric(registry, config)
         self._waits_for_port = waits_for_port
         self._port = StandbyPort(environment.reactor, role.host, role.port, self._server)
+        self._floating_ports = FloatingPorts(
+            environment.reactor,
+            cluster.tls_dir,
+            role.host,
+            lambda: [each.listening for each in (self._port, *self._other_ports)],
+        )
         self._incarnation = cloud.incarnation
         self._directory = directory
         self._registration: ServerRegistration | None = None
@@ -194,6 +201,7 @@ class SmtpNode:
                 self._other_ports.append(standby)
                 await standby.open(wait=self._waits_for_port)
         await self._port.open(wait=self._waits_for_port)
+        self._floating_ports.start()
         table.start()
         if self._directory is not None:
             self._registration = await self._register(self._directory, services)
@@ -243,6 +251,7 @@ class SmtpNode:
         await self._training.stop()
         if self._certificate_updates is not None:
             self._certificate_updates.stop()
+        await self._floating_ports.stop()
         await self._port.close()
         for port in self._other_ports:
             await port.close()

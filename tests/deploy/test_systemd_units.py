@@ -35,6 +35,7 @@ class UnitTests(SynchronousTestCase):
         expected = {unit_name(role): service(role, Paths()) for role in SERVICES}
         data = Paths(configuration=PurePosixPath("/var/lib/penncloud"))
         expected["penncloud-single.service"] = service("single", data)
+        expected |= systemd_units.keeper_units()
         expected["penncloud.target"] = systemd_units.target()
         expected["penncloud.sysusers.conf"] = systemd_units.sysusers()
         expected["50-penncloud.rules"] = systemd_units.polkit_rule()

@@ -96,6 +96,7 @@ EXECUTED_BY = {
     r"penncloud node (invite|password|invitations|revoke ID)": (
         "tests.journeys.test_add_machine.AddMachineJourney"
     ),
+    r"penncloud address (set \S+|show|remove)": "tests.processes.test_floating_address.MachineTests",
     r"penncloud ca rotate --data \S+": "tests.store.coordinator.test_admission.RotationTests",
     r"penncloud backup-plan (set .*|show|pause|resume|remove)|backup-plan set": (
         "tests.cli.backups.test_backup_plan.BackupPlanCommandTests"

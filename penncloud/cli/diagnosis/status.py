@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from penncloud.cli._cluster import add_cluster_options, with_directory
@@ -12,6 +13,7 @@ from penncloud.cli._command import DONE, add_command, add_json_option, format_js
 from penncloud.platform.environment import Environment
 from penncloud.platform.releases import Release
 from penncloud.rpc.endpoints import address_text
+from penncloud.services.cluster.floating_address import read_placement
 from penncloud.services.health.releases import read_releases
 from penncloud.store.client.directory import (
     ClusterView,
@@ -27,6 +29,7 @@ from penncloud.store.coordinator.machines import (
     removal_hints,
     survival,
 )
+from penncloud.store.table import Unavailable
 
 
 def add_to(commands: Any) -> None:
@@ -47,10 +50,17 @@ async def show(
 ) -> int:
     view = await directory.view()
     releases, now = await read_releases(environment, view.nodes), environment.now()
+    placement = None
+    with suppress(Unavailable):  # A minority has a view, but no records.
+        if not view.coordinators or any(each.role == "leader" for each in view.coordinators):
+            placement = await read_placement(directory)
     if arguments.json:
-        print(format_json(**as_document(view, releases, now)))
+        floating = {"floating_address": placement.as_document()} if placement else {}
+        print(format_json(**as_document(view, releases, now), **floating))
     else:
         print(as_text(view, releases, now))
+        if placement:
+            print(placement.sentence)
     return DONE
 
 

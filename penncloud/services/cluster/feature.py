@@ -16,6 +16,7 @@ from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.cluster.certificates import CERTIFICATE_ROW
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
 from penncloud.services.cluster.dns_report import read_dns_report
+from penncloud.services.cluster.floating_address import read_placement
 from penncloud.services.cluster.history import HISTORY, History
 from penncloud.services.cluster.machine_invitations import MachineInvitations
 from penncloud.services.common import Common
@@ -72,7 +73,9 @@ class ClusterFeature(Feature):
 
     async def findings(self) -> list[Finding]:
         reports = await both(self.configuration(), read_dns_report(self._directory))
-        return [finding for each in reports if each is not None for finding in each.findings()]
+        placement = await read_placement(self._directory) if self._directory else None
+        found = (*reports, placement)
+        return [finding for each in found if each is not None for finding in each.findings()]
 
     async def end_administration(self, user: str) -> Mapping[str, int]:
         if self._directory is None:

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Iterable, Mapping, Sequence
+from enum import IntEnum
+from typing import Final, Protocol
 
 import msgspec
 from attrs import frozen
 
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.findings import Finding
+from penncloud.store.coordinator.machines import by_machine, machine_of
+from penncloud.store.coordinator.messages import ClusterView, NodeInfo
 from penncloud.store.coordinator.records import PUBLIC, RecordReader
 
 _PREFIX: Final = PUBLIC + "floating/"
 ADDRESS_RECORD: Final = _PREFIX + "address"
 # The name of the machine follows.
 REPORT_RECORD: Final = _PREFIX + "reports/"
+STARTING: Final = "it is starting"
+_DEAF: Final = "VRRP does not arrive from the holder; allow multicast with IP protocol 112"
 
 
 class FloatingAddress(msgspec.Struct, frozen=True):
@@ -24,25 +31,31 @@ class FloatingAddress(msgspec.Struct, frozen=True):
         return f"{self.address}/{self.prefix_length}"
 
 
-class MachineReport(msgspec.Struct, frozen=True):
-    """What an agent has last said about `address`. It counts only while the agent lives.
+class Fitness(IntEnum):
+    """How well a machine can serve. The address is on one of the fittest."""
 
-    own_address: the machine's address in the same network.
+    NO_WEB = 0
+    WITHDRAWN = 1
+    NO_MAIL = 2
+    READY = 3
+
+
+class MachineReport(msgspec.Struct, frozen=True):
+    """What an agent has last said about `address`. It counts only while the agent runs.
+
     defect: why keepalived does not run there, with the remedy.
-    problem: why the machine cannot serve, or is going away.
-    is_deaf: it had the address together with another machine, so VRRP does not pass between them.
+    problem: why its fitness is not READY.
+    rivals: the other machines that say that they have the address, while this one has it.
+    is_deaf: it stands back, because VRRP does not arrive from the holder.
     """
 
     address: str
-    own_address: str = ""
     holds: bool = False
     defect: str = ""
+    fitness: Fitness = Fitness.READY
     problem: str = ""
+    rivals: list[str] = []
     is_deaf: bool = False
-
-    @property
-    def is_ready(self) -> bool:
-        return not self.defect and not self.problem
 
 
 @frozen
@@ -66,3 +79,101 @@ async def read_floating(records: RecordReader) -> Floating | None:
     }
     current = {name: each for name, each in reports.items() if each.address == str(setting)}
     return Floating(setting, current)
+
+
+def running_agents(nodes: Iterable[NodeInfo]) -> dict[str, NodeInfo]:
+    """Return them by machine."""
+    return {
+        machine_of(node): node for node in nodes if node.role == "agent" and node.state != "dead"
+    }
+
+
+@frozen
+class Placement:
+    """Where the address is. `reports` has each running machine, with None if it has not reported."""
+
+    setting: FloatingAddress
+    machines: Sequence[str]
+    reports: Mapping[str, MachineReport | None]
+
+    @property
+    def holders(self) -> list[str]:
+        return [name for name, each in self.reports.items() if each and each.holds]
+
+    @property
+    def holder(self) -> str | None:
+        return next(iter(self.holders), None)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether each running machine has said if it can take the address."""
+        return all(each and each.problem != STARTING for each in self.reports.values())
+
+    @property
+    def is_hopeless(self) -> bool:
+        return all(each and each.defect for each in self.reports.values())
+
+    @property
+    def sentence(self) -> str:
+        return f"The floating address {self._whereabouts}."
+
+    @property
+    def _whereabouts(self) -> str:
+        return f"{self.setting} is on {' and '.join(self.holders) or 'no machine'}"
+
+    def describe(self, machine: str) -> str:
+        state, problem = self._state(machine)
+        return f"{state}: {problem}" if problem else state
+
+    def _state(self, machine: str) -> tuple[str, str]:
+        if machine not in self.reports:
+            return "down", ""
+        report = self.reports[machine]
+        if report is None:
+            return "unable", "it has not reported; upgrade it if it runs an earlier release"
+        if report.holds:
+            return "holder", report.problem
+        if report.defect or report.problem:
+            return "unable", report.defect or report.problem
+        return "standby", _DEAF if report.is_deaf else ""
+
+    def as_document(self) -> dict[str, object]:
+        """Return the JSON document, whose keys scripts rely on."""
+        states = {name: self._state(name) for name in self.machines}
+        machines = [{"name": name, "state": x[0], "problem": x[1]} for name, x in states.items()]
+        return {"address": str(self.setting), "holder": self.holder, "machines": machines}
+
+    def findings(self) -> list[Finding]:
+        subject, show = "floating address", "see `penncloud address show`"
+        if len(self.holders) == 1:
+            found = [Finding("ok", subject, self._whereabouts)]
+        else:
+            found = [Finding("bad", subject, self._whereabouts, show, "holder")]
+        for name, report in self.reports.items():
+            state, problem = self._state(name)
+            is_passing = report and (report.fitness == Fitness.WITHDRAWN or problem == STARTING)
+            if problem and not is_passing:
+                is_probed = report and problem == report.problem
+                text, _, advice = (problem, "", "") if is_probed else problem.partition("; ")
+                start = f"{name} cannot take it" if state == "unable" else name
+                found.append(Finding("warn", subject, f"{start}: {text}", advice or show, name))
+        return found
+
+
+class _Directory(RecordReader, Protocol):
+    async def view(self) -> ClusterView: ...
+
+
+async def read_placement(directory: _Directory) -> Placement | None:
+    """Return None if the cloud has no floating address. Raises Unavailable."""
+    try:
+        floating = await read_floating(directory)
+    except CallFailed:
+        return None  # Coordinators of 0.3 have no records.
+    if floating is None:
+        return None
+    nodes = (await directory.view()).nodes
+    machines = [each.name for each in by_machine(nodes)]
+    running = running_agents(nodes)
+    reports = {name: floating.reports.get(name) for name in machines if name in running}
+    return Placement(floating.setting, machines, reports)

@@ -1,0 +1,31 @@
+"""Whether a machine may have the floating address. Among those that may, VRRP chooses one, and keeps it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from penncloud.services.cluster.floating_address import MachineReport
+
+# The reports of the other running machines, by name.
+Others = Mapping[str, MachineReport]
+
+
+def may_hold(own: MachineReport, others: Others) -> bool:
+    """A machine gives way only to a fitter one: a cloud without mail still has its pages and its console."""
+    return not own.is_deaf and not any(
+        each.fitness > own.fitness for each in others.values() if not each.defect
+    )
+
+
+def with_rivals(name: str, own: MachineReport, others: Others, *, hears: bool) -> MachineReport:
+    """Settle through the records who keeps the address, if VRRP does not pass between two holders.
+
+    The report of a holder that has just died is still there. So a rival counts only when it names this
+    machine as its own rival. The one with the later name then stands back until it `hears` VRRP again.
+    """
+    holders = sorted(other for other, each in others.items() if each.holds)
+    has_lost = own.holds and any(each < name and name in others[each].rivals for each in holders)
+    is_deaf = has_lost or (own.is_deaf and bool(holders) and not hears)
+    return replace(own, rivals=holders if own.holds else [], is_deaf=is_deaf)

@@ -1,0 +1,279 @@
+"""The agent's work for the floating address. Without one, it only reads a record now and then."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+import msgspec
+from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.task import deferLater
+from twisted.logger import Logger
+
+from penncloud.deploy.agent import SupervisingAgent
+from penncloud.deploy.cloud_access import as_administrator
+from penncloud.deploy.configuration import read_cluster
+from penncloud.deploy.floating.choice import may_hold, with_rivals
+from penncloud.deploy.floating.keeper_link import KeeperLink
+from penncloud.deploy.floating.orders import Connection, Order, Status
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.serving import probe, public_ports, withdrawal
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.floating_ports import announce_floating
+from penncloud.rpc.client import RpcClient
+from penncloud.rpc.endpoints import address_text
+from penncloud.rpc.errors import RpcError
+from penncloud.rpc.protocol import RpcProtocol
+from penncloud.services.cluster.floating_address import (
+    REPORT_RECORD,
+    STARTING,
+    Fitness,
+    Floating,
+    MachineReport,
+    read_floating,
+    running_agents,
+)
+from penncloud.store.client.directory import NodeInfo
+from penncloud.store.coordinator.records import update_record
+from penncloud.store.table import Unavailable
+
+IDLE_S: Final = 4.0
+# Less than half of `keeper.TAKE_S`.
+_ORDER_S: Final = 0.5
+_WEB_PROBE_S: Final = 1.0
+_MAIL_PROBE_S: Final = 3.0
+_VIEW_S: Final = 2.0
+_AFTER_DEFECT_S: Final = 10.0
+_CALL_TIMEOUT_S: Final = 2.0
+# A new holder passes the connections of the previous one in this many orders, because packets get lost, and
+# a machine that is cut off may still get the answers at first.
+_ORPHAN_ORDERS: Final = 10
+_ON_LOOPBACK: Final = "it listens on a loopback address; start it with `--host ADDRESS`"
+
+_log = Logger()
+
+
+class ListConnections(msgspec.Struct, tag="list-floating-connections", frozen=True):
+    """Call to the agent of the holder; the answer is the last Status of its keeper."""
+
+
+class _Loop:
+    """Repeats `step` until `stop`, with the pause that `pause_s` returns."""
+
+    def __init__(
+        self,
+        environment: Environment,
+        step: Callable[[], Awaitable[None]],
+        pause_s: Callable[[], float],
+    ) -> None:
+        self._clock = environment.reactor
+        self._is_stopped = False
+        self._running = Deferred.fromCoroutine(self._run(step, pause_s))
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._running.cancel()
+
+    async def _run(self, step: Callable[[], Awaitable[None]], pause_s: Callable[[], float]) -> None:
+        logged, next_s = "", 0.0
+        while not self._is_stopped:
+            try:
+                await deferLater(self._clock, next_s)
+                await step()
+            except (CancelledError, Unavailable, RpcError):
+                pass  # Others report that the cloud does not answer.
+            except PennCloudError as error:
+                if str(error) != logged:
+                    logged = str(error)
+                    _log.warn("floating address: {why}", why=logged)
+            except Exception:  # noqa: BLE001 - the next step may succeed
+                _log.failure("keeping the floating address failed")
+            next_s = pause_s()
+
+
+class FloatingDuty:
+    """A `local_cluster.Duty`."""
+
+    def __init__(self, environment: Environment, layout: Layout, agent: SupervisingAgent) -> None:
+        self._environment = environment
+        self._layout = layout
+        self._agent = agent
+        self._loop: _Loop | None = None
+        self._candidate: _Candidate | None = None
+        agent.calls.on_call(ListConnections, self._list_connections, frozenset(("admin",)))
+
+    def start(self) -> None:
+        self._loop = _Loop(
+            self._environment, self._step, lambda: _ORDER_S if self._candidate else IDLE_S
+        )
+
+    async def stop(self) -> None:
+        if self._loop is not None:
+            self._loop.stop()
+        await self._resign()
+
+    async def _resign(self) -> None:
+        candidate, self._candidate = self._candidate, None
+        if candidate is not None:
+            await candidate.stop()
+
+    async def _step(self) -> None:
+        # This fails in a minority. The keeper then gets no order, and gives the address up.
+        floating = await read_floating(self._agent.cloud)
+        if self._candidate and (floating is None or floating.setting != self._candidate.setting):
+            await self._resign()
+        is_public = not is_loopback(self._agent.topology.host)
+        announce_floating(
+            self._layout.tls, floating.setting.address if floating and is_public else ""
+        )
+        if floating is not None:
+            if self._candidate is None:
+                self._candidate = _Candidate(self._environment, self._layout, self._agent, floating)
+            await self._candidate.give_order(floating)
+
+    def _list_connections(self, connection: RpcProtocol, call: ListConnections) -> Status:
+        return self._candidate.status if self._candidate else Status()
+
+
+class _Candidate:
+    """This machine as a possible holder of one address. All that can wait for others has its own loop."""
+
+    def __init__(
+        self, environment: Environment, layout: Layout, agent: SupervisingAgent, floating: Floating
+    ) -> None:
+        self.setting = floating.setting
+        self.status = Status()
+        self._environment = environment
+        self._layout = layout
+        self._agent = agent
+        self._name = agent.topology.machine
+        self._keeper = KeeperLink(environment.reactor)
+        self._retry_at = 0.0
+        self._reports = floating.reports
+        self._own: MachineReport | None = None
+        self._agents: dict[str, NodeInfo] | None = None
+        self._ports = public_ports(layout)
+        self._web_problem = self._mail_problem = STARTING
+        self._holder: RpcClient | None = None
+        self._orphans: list[Connection] = []
+        self._orders_as_holder = 0
+        self._loops = [
+            _Loop(environment, self._probe_web, lambda: _WEB_PROBE_S),
+            _Loop(environment, self._probe_mail, lambda: _MAIL_PROBE_S),
+            _Loop(environment, self._read_view, lambda: _VIEW_S),
+            _Loop(environment, self._report, lambda: _ORDER_S),
+            _Loop(environment, self._copy_connections, lambda: _ORDER_S),
+        ]
+
+    async def stop(self) -> None:
+        for loop in self._loops:
+            loop.stop()
+        await self._keeper.close()
+        if self._holder is not None:
+            await self._holder.stop()
+
+    async def give_order(self, floating: Floating) -> None:
+        self._reports = floating.reports
+        now, topology = self._environment.reactor.seconds(), self._agent.topology
+        if is_loopback(topology.host):
+            self._note(Status(_ON_LOOPBACK))
+        elif now >= self._retry_at:
+            self._orders_as_holder = self._orders_as_holder + 1 if self.status.holds else 0
+            if self._orders_as_holder > _ORPHAN_ORDERS:
+                self._orphans = []
+            self._own, others = self._describe(), self._others()
+            order = Order(
+                str(self.setting),
+                topology.number,
+                may_hold=may_hold(self._own, others),
+                is_vacant=not any(each.holds for each in others.values()),
+                orphans=self._orphans,
+            )
+            self._note(await self._keeper.give(order))
+            self._retry_at = now + _AFTER_DEFECT_S if self.status.defect else 0.0
+        self._own = self._describe()
+
+    def _note(self, status: Status) -> None:
+        if status.defect not in ("", self.status.defect):
+            _log.warn(
+                "cannot take {address}: {why}", address=self.setting.address, why=status.defect
+            )
+        if status.holds != self.status.holds:
+            verb = "has taken" if status.holds else "has given up"
+            _log.info("this machine {verb} {address}", verb=verb, address=self.setting.address)
+        self.status = status
+
+    def _others(self) -> dict[str, MachineReport]:
+        running = self._reports if self._agents is None else self._agents
+        return {
+            name: each
+            for name, each in self._reports.items()
+            if name != self._name and name in running
+        }
+
+    def _describe(self) -> MachineReport:
+        problems = {
+            Fitness.NO_WEB: self._web_problem,
+            Fitness.WITHDRAWN: withdrawal(self._layout),
+            Fitness.NO_MAIL: self._mail_problem,
+        }
+        fitness = min((each for each, text in problems.items() if text), default=Fitness.READY)
+        own = MachineReport(
+            str(self.setting),
+            holds=self.status.holds,
+            defect=self.status.defect,
+            fitness=fitness,
+            problem=problems.get(fitness, ""),
+            is_deaf=self._own is not None and self._own.is_deaf,
+        )
+        return with_rivals(self._name, own, self._others(), hears=self.status.hears)
+
+    async def _report(self) -> None:
+        if self._own not in (None, self._reports.get(self._name)):
+            await update_record(
+                self._agent.cloud,
+                REPORT_RECORD + self._name,
+                lambda _: msgspec.json.encode(self._own),
+            )
+
+    async def _read_view(self) -> None:
+        nodes = (await self._agent.cloud.view()).nodes
+        self._agents = running_agents(nodes)
+        if self.status.holds:
+            for removed in self._reports.keys() - {node.machine for node in nodes}:
+                await update_record(self._agent.cloud, REPORT_RECORD + removed, lambda _: b"")
+
+    async def _probe_web(self) -> None:
+        self._web_problem = await self._probe(slice(1))
+
+    async def _probe_mail(self) -> None:
+        self._ports = public_ports(self._layout)
+        self._mail_problem = await self._probe(slice(1, None))
+
+    async def _probe(self, ports: slice) -> str:
+        host = self._agent.topology.host
+        address = "127.0.0.1" if host in ("0.0.0.0", "::") else host
+        return await probe(self._environment.reactor, address, self._ports[ports])
+
+    async def _copy_connections(self) -> None:
+        """Learn the connections of the holder, in order to end them if it dies."""
+        agents = self._agents or {}
+        holders = [agents[name] for name, each in self._others().items() if each.holds and agents]
+        addresses = [address_text(each.host, each.port) for each in holders]
+        if self._holder is not None and self._holder.address not in addresses:
+            previous, self._holder = self._holder, None
+            await previous.stop()
+        if not holders:
+            return
+        if self._holder is None:
+            administrator = as_administrator(self._environment, read_cluster(self._layout))
+            self._holder = RpcClient(
+                administrator, holders[0].host, holders[0].port, roles=("agent",)
+            )
+            self._holder.start()
+        connection = await self._holder.when_connected(_CALL_TIMEOUT_S)
+        status = await connection.call(ListConnections(), Status, _CALL_TIMEOUT_S)
+        if status.holds:
+            self._orphans = status.connections

@@ -1,0 +1,158 @@
+"""A keepalived for one address. It shares no file and no multicast group with any other."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import socket
+import struct
+import subprocess
+from contextlib import ExitStack, suppress
+from ipaddress import IPv4Address
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+from penncloud.deploy.floating.network import Interface, find_program
+from penncloud.platform.errors import ConfigurationError
+
+# Another machine takes over when three advertisements are missing.
+ADVERT_S: Final = 0.7
+_PR_SET_PDEATHSIG: Final = 1
+_VRRP: Final = 112
+_STOP_TIMEOUT_S: Final = 3.0
+_READ_BYTES: Final = 64 * 1024
+
+_CONFIGURATION: Final = """\
+global_defs {{
+    router_id penncloud
+    vrrp_version 3
+    vrrp_mcast_group4 {group}
+    vrrp_notify_fifo "{directory}/states"
+    # A machine that was cut off can have announced the address, too.
+    vrrp_garp_master_refresh 2
+}}
+track_file barred {{
+    file "{directory}/barred"
+}}
+vrrp_instance penncloud {{
+    state BACKUP
+    nopreempt
+    interface {interface}
+    virtual_router_id {router_id}
+    priority {priority}
+    advert_int {advert_s}
+    virtual_ipaddress {{
+        {address}
+    }}
+    track_file {{
+        barred weight 0
+    }}
+}}
+"""
+
+
+def channel_of(address: IPv4Address) -> tuple[IPv4Address, int]:
+    """Return the multicast group and the router id, which differ for all addresses of a /18.
+
+    Switches forward the groups 224.0.0.x without IGMP (RFC 4541, 2.1.2). Other routers use 224.0.0.18.
+    """
+    rest, router_id = divmod(int(address), 255)
+    return IPv4Address("224.0.0.160") + rest % 80, router_id + 1
+
+
+def _end_with_parent() -> None:
+    """Not the function of `platform.process`, whose imports would double the memory of a keeper."""
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
+
+
+class Keepalived:
+    """Runs until `stack` is closed, and is barred from the address at first.
+
+    Raises ConfigurationError, OSError.
+    """
+
+    def __init__(self, stack: ExitStack, interface: Interface, machine_number: int) -> None:
+        program = find_program("keepalived", "keepalived")
+        group, self._router_id = channel_of(interface.floating.ip)
+        self.state = "FAULT"
+        self.heard_at = -float("inf")
+        self._last_line = ""
+        self._adverts = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_RAW, _VRRP))
+        self._adverts.bind((str(group), 0))
+        membership = struct.pack("4s4xi", group.packed, socket.if_nametoindex(interface.name))
+        self._adverts.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
+        directory = Path(stack.enter_context(TemporaryDirectory(prefix="penncloud-keepalived-")))
+        self._barred = directory / "barred"
+        self._barred.write_text("1")
+        os.mkfifo(directory / "states", 0o600)
+        self._states = os.open(directory / "states", os.O_RDWR)
+        stack.callback(os.close, self._states)
+        (directory / "keepalived.conf").write_text(
+            _CONFIGURATION.format(
+                directory=directory,
+                group=group,
+                router_id=self._router_id,
+                interface=interface.name,
+                address=" ".join(interface.words),
+                # Machines with different priorities do not take over at the same moment.
+                priority=250 - 23 * (machine_number - 1) % 249,
+                advert_s=ADVERT_S,
+            )
+        )
+        self._process = subprocess.Popen(
+            [
+                *(
+                    program,
+                    "--vrrp",
+                    "--dont-fork",
+                    "--dont-respawn",
+                    "--log-console",
+                    "--no-syslog",
+                ),
+                f"--use-file={directory}/keepalived.conf",
+                f"--pid={directory}/main.pid",
+                f"--vrrp_pid={directory}/vrrp.pid",
+            ],
+            env={},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            process_group=0,
+            preexec_fn=_end_with_parent,  # noqa: PLW1509 - a keeper has no threads
+        )
+        stack.enter_context(self._process)
+        stack.callback(self._stop)
+        assert self._process.stdout is not None
+        self.descriptors = (self._states, self._adverts.fileno(), self._process.stdout.fileno())
+
+    def allow(self, is_allowed: bool) -> None:
+        # Without truncating, because keepalived could take an empty file for 0.
+        with self._barred.open("r+") as file:
+            file.write("0" if is_allowed else "1")
+        self.state = "FAULT"
+
+    def read(self, descriptor: int, now: float) -> None:
+        """Read from one of `descriptors` that is ready. Raises ConfigurationError if keepalived has ended."""
+        data = os.read(descriptor, _READ_BYTES)
+        if not data:
+            raise ConfigurationError(f"keepalived has ended: {self._last_line}")
+        if descriptor == self._states:
+            self.state = data.split()[-2].decode()  # INSTANCE "penncloud" MASTER 250
+        elif descriptor == self._adverts.fileno():
+            advert = data[4 * (data[0] & 0x0F) :]
+            if advert[1:2] == bytes([self._router_id]):
+                self.heard_at = now
+        else:
+            for line in data.decode(errors="replace").splitlines():
+                if "Stop" not in line:
+                    self._last_line = line.partition(": ")[2][:200]
+
+    def _stop(self) -> None:
+        self._process.terminate()
+        try:
+            self._process.wait(_STOP_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            with suppress(ProcessLookupError):
+                os.killpg(self._process.pid, signal.SIGKILL)

@@ -1,0 +1,140 @@
+"""Main program of a keeper, which follows the orders on stdin until that is closed.
+
+It has rights that the agent may lack, and does not trust it: an order has only an address and numbers, and no
+file of the cloud is read. An agent gives orders only while it reaches the cloud. So the machine loses the
+address if it is cut off, and also if the agent hangs.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import sys
+import time
+from contextlib import ExitStack, suppress
+from typing import Final
+
+import msgspec
+
+from penncloud.deploy.floating.keepalived import ADVERT_S, Keepalived
+from penncloud.deploy.floating.network import Interface, find_program
+from penncloud.deploy.floating.orders import MAX_LINE_BYTES, Order, Status, parse_floating
+from penncloud.platform.errors import ConfigurationError
+
+# An order lets the holder keep the address for this time, which outlasts an election of the coordinators.
+HOLD_S: Final = 4.0
+# While another machine has the address, an order is valid only for this time. A machine that is cut off
+# misses the advertisements later than that, so it does not take the address from a working holder.
+TAKE_S: Final = 1.8 * ADVERT_S
+_LIFETIME_S: Final = 4
+_RENEW_S: Final = 1.0
+_TICK_S: Final = 0.1
+_STUCK_S: Final = 5.0
+
+_now: Final = time.monotonic  # noqa: TID251 - this process has no reactor
+
+
+class _Keeper:
+    """Keeps the address of the first order. Methods raise ConfigurationError, OSError."""
+
+    def __init__(self, stack: ExitStack, order: Order) -> None:
+        self._interface = Interface(parse_floating(order.address))
+        self.keepalived = Keepalived(stack, self._interface, order.machine_number)
+        stack.callback(self._release)
+        self._order = order
+        self._ordered_at = self._renewed_at = self._worked_at = _now()
+        self._is_allowed = self._holds = False
+
+    def follow(self, order: Order) -> Status:
+        self._order, self._ordered_at = order, _now()
+        self.tick()
+        if self._holds and order.orphans:
+            with suppress(OSError):  # The address has just moved on.
+                self._interface.tickle(order.orphans)
+        return Status(
+            holds=self._holds,
+            hears=self._ordered_at - self.keepalived.heard_at < 3 * ADVERT_S,
+            connections=self._interface.connections() if self._holds else [],
+        )
+
+    def tick(self) -> None:
+        now, keepalived = _now(), self.keepalived
+        valid_s = HOLD_S if self._holds or self._order.is_vacant else TAKE_S
+        is_allowed = self._order.may_hold and now - self._ordered_at < valid_s
+        if not is_allowed or keepalived.state != "MASTER":
+            self._release()
+        if is_allowed != self._is_allowed:
+            self._is_allowed = is_allowed
+            keepalived.allow(is_allowed)
+        if not is_allowed or keepalived.state != "FAULT":
+            self._worked_at = now
+        elif now - self._worked_at > _STUCK_S:
+            raise ConfigurationError(
+                f"keepalived cannot use {self._interface.name}; check its link"
+            )
+        if is_allowed and keepalived.state == "MASTER" and now - self._renewed_at >= _RENEW_S:
+            self._holds, self._renewed_at = True, now
+            self._interface.renew(_LIFETIME_S)
+
+    def _release(self) -> None:
+        if self._holds:
+            self._holds = False
+            self._interface.release()
+
+
+def _check(order: Order) -> None:
+    interface = Interface(parse_floating(order.address))
+    find_program("keepalived", "keepalived")
+    if order.check == "free" and (user := interface.find_user(_now)):
+        raise ConfigurationError(
+            f"{interface.floating.ip} is in use by the device {user}; choose a free address"
+        )
+
+
+def _answer(status: Status) -> None:
+    sys.stdout.buffer.write(msgspec.json.encode(status) + b"\n")
+    sys.stdout.buffer.flush()
+
+
+def _serve(stack: ExitStack) -> None:
+    keeper: _Keeper | None = None
+    received, stdin = b"", sys.stdin.fileno()
+    while len(received) <= MAX_LINE_BYTES:
+        others = keeper.keepalived.descriptors if keeper else ()
+        ready = select.select([stdin, *others], [], [], _TICK_S)[0]
+        if keeper is not None:
+            for each in set(ready) - {stdin}:
+                keeper.keepalived.read(each, _now())
+        if stdin in ready:
+            if not (data := os.read(stdin, MAX_LINE_BYTES)):
+                return
+            *lines, received = (received + data).split(b"\n")
+            for order in (msgspec.json.decode(line, type=Order) for line in lines):
+                if order.check:
+                    _check(order)
+                    _answer(Status())
+                else:
+                    keeper = keeper or _Keeper(stack, order)
+                    _answer(keeper.follow(order))
+        if keeper is not None:
+            keeper.tick()
+
+
+def main() -> None:
+    """After a defect, the keeper says so and ends."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    # A terminal sends these to the agent, too, which then closes stdin.
+    for number in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda *_: None)
+    with suppress(ConnectionError), ExitStack() as stack:
+        try:
+            _serve(stack)
+        except PermissionError:
+            _answer(Status("keepalived lacks rights; give it CAP_NET_ADMIN and CAP_NET_RAW"))
+        except (ConfigurationError, OSError, msgspec.MsgspecError) as error:
+            _answer(Status(str(error)))
+
+
+if __name__ == "__main__":
+    main()

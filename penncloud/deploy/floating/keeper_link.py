@@ -1,0 +1,85 @@
+"""The connection to a keeper. Root starts one as its child; for the user of our services, systemd does."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+from twisted.internet.defer import Deferred, DeferredQueue
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.internet.endpoints import ProcessEndpoint, UNIXClientEndpoint
+from twisted.internet.error import ConnectError
+from twisted.internet.protocol import Protocol, connectionDone
+from twisted.python.failure import Failure
+
+from penncloud.deploy.floating.orders import Order, Status
+from penncloud.deploy.systemd_units import KEEPER_SOCKET
+from penncloud.rpc.endpoints import connect
+
+KEEPER_COMMAND: Final = (sys.executable, "-P", "-m", "penncloud.deploy.floating.keeper")
+_ANSWER_TIMEOUT_S: Final = 15.0
+_END_TIMEOUT_S: Final = 5.0
+_NO_RIGHTS: Final = (
+    "only root can move an address; run PennCloud as root, or as a service with"
+    " `penncloud install --data DIR --now`"
+)
+
+
+class KeeperLink:
+    """Starts a keeper for the first order, and another after `close` or a defect."""
+
+    def __init__(self, reactor: Any) -> None:
+        self._reactor = reactor
+        self._lines: _Lines | None = None
+
+    async def give(self, order: Order) -> Status:
+        """Give one order at a time. Every failure is a `Status.defect`."""
+        if self._lines is None:
+            try:
+                self._lines = await connect(self._endpoint(), _Lines)
+            except ConnectError:
+                return Status(_NO_RIGHTS)
+        self._lines.transport.write(msgspec.json.encode(order) + b"\n")
+        try:
+            status = await self._lines.answers.get().addTimeout(_ANSWER_TIMEOUT_S, self._reactor)
+        except DeferredTimeout:
+            status = Status("the process that runs keepalived does not answer")
+        if status.defect:
+            await self.close()
+        return status
+
+    async def close(self) -> None:
+        """End the keeper, which gives the address up."""
+        lines, self._lines = self._lines, None
+        if lines is not None:
+            lines.transport.loseConnection()
+            with suppress(DeferredTimeout):
+                await lines.ended.addTimeout(_END_TIMEOUT_S, self._reactor)
+
+    def _endpoint(self) -> Any:
+        if os.geteuid() == 0:
+            return ProcessEndpoint(self._reactor, sys.executable, KEEPER_COMMAND, dict(os.environ))
+        return UNIXClientEndpoint(self._reactor, KEEPER_SOCKET)
+
+
+class _Lines(Protocol):
+    """Twisted's LineReceiver does not work with the transport of a ProcessEndpoint."""
+
+    transport: Any
+
+    def __init__(self) -> None:
+        self.answers: DeferredQueue[Status] = DeferredQueue()
+        self.ended: Deferred[None] = Deferred()
+        self._received = b""
+
+    def dataReceived(self, data: bytes) -> None:
+        *lines, self._received = (self._received + data).split(b"\n")
+        for line in lines:
+            self.answers.put(msgspec.json.decode(line, type=Status))
+
+    def connectionLost(self, reason: Failure = connectionDone) -> None:
+        self.ended.callback(None)
+        self.answers.put(Status("the process that runs keepalived has ended"))

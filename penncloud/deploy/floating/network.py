@@ -1,0 +1,145 @@
+"""What a keeper does to the network, besides keepalived. All calls block, and can raise OSError."""
+
+from __future__ import annotations
+
+import json
+import select
+import shutil
+import socket
+import struct
+import subprocess
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from ipaddress import IPv4Interface, ip_interface
+from typing import Final
+
+from penncloud.deploy.floating.orders import MAX_CONNECTIONS, Connection
+from penncloud.platform.errors import ConfigurationError
+
+_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_COMMAND_TIMEOUT_S: Final = 10.0
+# Ends the label of our address, and tells it from those of the administrator.
+_LABEL: Final = ":pc"
+_ARP: Final = 0x0806
+_ARP_ATTEMPTS: Final = 3
+_ARP_WAIT_S: Final = 0.3
+_SYN_ACK: Final = 0x12
+
+
+def find_program(name: str, package: str) -> str:
+    """Raises ConfigurationError."""
+    path = shutil.which(name, path=_PATH)
+    if path is None:
+        raise ConfigurationError(f"{name} is not installed; run `apt install {package}`")
+    return path
+
+
+def _run(program: str, *arguments: str) -> str:
+    command = [find_program(program, "iproute2"), *arguments]
+    try:
+        return subprocess.run(
+            command,
+            input="",
+            capture_output=True,
+            text=True,
+            timeout=_COMMAND_TIMEOUT_S,
+            check=False,
+        ).stdout
+    except subprocess.TimeoutExpired as error:
+        raise TimeoutError(str(error)) from error
+
+
+class Interface:
+    """The interface of this machine in the network of a floating address."""
+
+    def __init__(self, floating: IPv4Interface) -> None:
+        """Raises ConfigurationError, also if the address belongs to this machine or its router."""
+        self.floating = floating
+        own = {
+            ip_interface(f"{each['local']}/{each['prefixlen']}"): link["ifname"]
+            for link in json.loads(_run("ip", "-json", "-4", "address") or "[]")
+            for each in link["addr_info"]
+            if "LOOPBACK" not in link["flags"] and not each.get("label", "").endswith(_LABEL)
+        }
+        routes = json.loads(_run("ip", "-json", "-4", "route") or "[]")
+        if floating.ip in {each.ip for each in own}:
+            raise ConfigurationError(f"{floating.ip} is the machine's own; choose a free address")
+        if str(floating.ip) in {each.get("gateway") for each in routes}:
+            raise ConfigurationError(f"{floating.ip} is the router's; choose a free address")
+        # A wider prefix would add a route.
+        names = [
+            name
+            for each, name in own.items()
+            if floating.ip in each.network
+            and floating.network.prefixlen in (each.network.prefixlen, floating.max_prefixlen)
+        ]
+        if not names:
+            networks = ", ".join(sorted({str(each.network) for each in own})) or "none"
+            raise ConfigurationError(
+                f"{floating} is not in a network of the machine ({networks});"
+                " use an address and the prefix of the network that all machines share"
+            )
+        self.name: str = names[0]
+        # For `ip` and keepalived. A label has at most 15 characters, and `ip` wants the name at its start.
+        label = self.name + _LABEL
+        self.words = (str(floating), "dev", self.name, *("label", label) * (len(label) <= 15))
+
+    def renew(self, lifetime_s: int) -> None:
+        """Let the kernel remove the address after this time, even if all our processes are killed."""
+        lifetimes = ("valid_lft", str(lifetime_s), "preferred_lft", str(lifetime_s))
+        _run("ip", "address", "change", *self.words, *lifetimes)
+
+    def release(self) -> None:
+        """Reset the connections, so that clients connect again at once, and remove the address."""
+        _run("ss", "--kill", "-Htn", "state", "connected", "src", str(self.floating.ip))
+        _run("ip", "address", "delete", *self.words[:3])
+
+    def connections(self) -> list[Connection]:
+        lines = _run("ss", "-Htn", "state", "established", "src", str(self.floating.ip))
+        found = []
+        for line in lines.splitlines()[:MAX_CONNECTIONS]:
+            local, peer = line.split()[2:4]
+            host, _, port = peer.rpartition(":")
+            host = host.strip("[]").removeprefix("::ffff:")
+            if host != str(self.floating.ip):
+                found.append((int(local.rpartition(":")[2]), host, int(port)))
+        return found
+
+    def tickle(self, connections: Sequence[Connection]) -> None:
+        """End the connections that clients still have to a dead holder, and in which they wait.
+
+        A client answers an unexpected SYN with an ACK (RFC 5961, 4.2), and our kernel answers that with the
+        right RST. Connections to this machine are not affected. Unlike an ACK with wrong numbers, a SYN-ACK
+        passes the NAT of Linux routers.
+        """
+        with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
+            raw.setblocking(False)
+            raw.bind((str(self.floating.ip), 0))
+            for port, host, client_port in connections[:MAX_CONNECTIONS]:
+                with suppress(OSError):
+                    addresses = self.floating.ip.packed + socket.inet_pton(socket.AF_INET, host)
+                    raw.sendto(_syn_ack(addresses, port, client_port), (host, 0))
+
+    def find_user(self, now: Callable[[], float]) -> str:
+        """Return the hardware address of another device that has the address, or "" (RFC 5227, 2.1.1)."""
+        wanted = self.floating.ip.packed
+        with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as link:
+            link.bind((self.name, _ARP))
+            request = struct.pack(
+                "!HHBBH6s10x4s", 1, 0x0800, 6, 4, 1, link.getsockname()[4], wanted
+            )
+            for _ in range(_ARP_ATTEMPTS):
+                link.sendto(request, (self.name, _ARP, 0, 0, b"\xff" * 6))
+                deadline = now() + _ARP_WAIT_S
+                while (left_s := deadline - now()) > 0:
+                    packet = link.recv(64) if select.select([link], [], [], left_s)[0] else b""
+                    if packet[14:18] == wanted:
+                        return packet[8:14].hex(":")
+        return ""
+
+
+def _syn_ack(addresses: bytes, source_port: int, target_port: int) -> bytes:
+    """Return a TCP segment with its checksum (RFC 9293, 3.1)."""
+    head = struct.pack("!HHIIBBH", source_port, target_port, 0, 0, 5 << 4, _SYN_ACK, 1024)
+    summed = addresses + struct.pack("!HH", socket.IPPROTO_TCP, len(head) + 4) + head
+    return head + struct.pack("!HH", -int.from_bytes(summed) % 0xFFFF, 0)

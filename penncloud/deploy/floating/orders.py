@@ -1,0 +1,67 @@
+"""The messages to and from a keeper. Each is a line of JSON, and a `Status` answers each `Order`."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Interface, ip_interface
+from typing import Annotated, Final, Literal
+
+import msgspec
+
+from penncloud.platform.errors import ConfigurationError
+
+MAX_CONNECTIONS: Final = 10_000
+MAX_LINE_BYTES: Final = 64 * MAX_CONNECTIONS
+
+_Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]
+# The port at the floating address, and the address and port of the client.
+Connection = tuple[_Port, str, _Port]
+
+
+class Order(msgspec.Struct, frozen=True):
+    """An order expires unless the agent repeats it.
+
+    is_vacant: no other running machine says that it has the address.
+    orphans: the connections of the previous holder.
+    check: change nothing, and only say whether the address is possible on this machine, or also free.
+    """
+
+    address: str
+    machine_number: Annotated[int, msgspec.Meta(ge=1)] = 1
+    may_hold: bool = False
+    is_vacant: bool = False
+    orphans: list[Connection] = []
+    check: Literal["", "possible", "free"] = ""
+
+
+class Status(msgspec.Struct, frozen=True):
+    """defect: why keepalived does not work, with the remedy. hears: VRRP arrives from another machine."""
+
+    defect: str = ""
+    holds: bool = False
+    hears: bool = False
+    connections: list[Connection] = []
+
+
+def parse_floating(text: str) -> IPv4Interface:
+    """Parse ADDRESS/PREFIX. Raises ConfigurationError."""
+    try:
+        found = ip_interface(text.strip())
+    except ValueError:
+        raise ConfigurationError(
+            f"{text} is not an address with a prefix, such as 192.168.1.50/24"
+        ) from None
+    if not isinstance(found, IPv4Interface):
+        raise ConfigurationError(
+            f"{text}: only an IPv4 address can float; for IPv6, use `penncloud dns connect`"
+        )
+    address, network = found.ip, found.network
+    if "/" not in text:
+        raise ConfigurationError(
+            f"{address} lacks the prefix of its network, which `ip address` shows; for example {address}/24"
+        )
+    is_edge = network.num_addresses > 2 and address in (network[0], network[-1])
+    if is_edge or address.is_loopback or address.is_multicast or address.is_unspecified:
+        raise ConfigurationError(
+            f"{found} cannot float: choose a free address in the network of the machines"
+        )
+    return found

@@ -1,0 +1,90 @@
+"""Lets a server that listens on its machine's own address answer at the floating address, too.
+
+The agent writes that address to a file in `tls_dir`, the one directory that all servers of a machine know. So
+a change needs no restart. The ports are open before the address arrives.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any, Final
+
+from twisted.logger import Logger
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.connection_table import MAX_CONNECTIONS
+from penncloud.platform.listening import port_of
+from penncloud.platform.periodic import Periodic
+from penncloud.platform.plain_files import replace_file
+
+_FILE: Final = "floating-address"
+# Less than keepalived needs to take a new address.
+CHECK_S: Final = 1.0
+_IP_FREEBIND: Final = 15
+
+
+def announce_floating(directory: Path, address: str) -> None:
+    """Tell the servers the floating address, or "". Raises ConfigurationError."""
+    if _read(directory) != address:
+        replace_file(directory / _FILE, address.encode(), 0o644)
+
+
+def _read(directory: Path) -> str:
+    try:
+        return (directory / _FILE).read_text("ascii")
+    except (FileNotFoundError, UnicodeDecodeError):
+        return ""
+
+
+class FloatingPorts:
+    """`originals` returns the server's public ports on `host`, with None for those that are not open."""
+
+    log = Logger()
+
+    def __init__(
+        self, reactor: Any, tls_dir: str, host: str, originals: Callable[[], Iterable[Any]]
+    ) -> None:
+        self._reactor = reactor
+        self._directory = Path(tls_dir)
+        self._is_needed = (
+            bool(tls_dir) and host not in ("", "0.0.0.0", "::") and not is_loopback(host)
+        )
+        self._originals = originals
+        self._open: dict[tuple[str, int], Any] = {}
+        self._failed: set[tuple[str, int]] = set()
+        self._checks = Periodic(reactor, CHECK_S, self._check)
+
+    def start(self) -> None:
+        if self._is_needed:
+            self._checks.start(now=True)
+
+    async def stop(self) -> None:
+        self._checks.stop()
+        while self._open:
+            await self._open.popitem()[1].stopListening()
+
+    def _check(self) -> None:
+        address = _read(self._directory)
+        wanted = {(address, port_of(x)): x.factory for x in self._originals() if address and x}
+        for where in self._open.keys() - wanted.keys():
+            self._open.pop(where).stopListening()
+        for where in wanted.keys() - self._open.keys():
+            try:
+                self._open[where] = self._listen(where, wanted[where])
+            except OSError as error:
+                if where not in self._failed:
+                    self._failed.add(where)
+                    self.log.error(
+                        "cannot listen on {at[0]}:{at[1]}: {why}", at=where, why=error.strerror
+                    )
+
+    def _listen(self, where: tuple[str, int], factory: Any) -> Any:
+        with socket.socket() as port:
+            port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            port.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
+            port.bind(where)
+            port.listen(MAX_CONNECTIONS)
+            port.setblocking(False)
+            return self._reactor.adoptStreamPort(port.fileno(), socket.AF_INET, factory)

@@ -1,0 +1,132 @@
+"""Keepers with the real keepalived, in network namespaces. The tests play the agents."""
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from penncloud.deploy.floating.keeper_link import KEEPER_COMMAND
+from penncloud.deploy.floating.orders import Order, Status
+from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
+from tests.processes.hosts import NetworkThread
+from tests.waiting import PATIENCE_S, wait_until
+
+ADDRESS = "10.77.0.50"
+
+
+class Keeper:
+    def __init__(self, case, host, address=f"{ADDRESS}/24", **order):
+        self.order = Order(address, may_hold=True, **order)
+        directory = Path(case.mktemp()).absolute()
+        directory.mkdir()
+        self.process = subprocess.Popen(
+            [*case.lan.command_prefix(host), *KEEPER_COMMAND],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=os.environ | {"TMPDIR": str(directory)},
+        )
+        case.addCleanup(self.process.communicate)
+
+    def ask(self, **changes):
+        self.process.stdin.write(msgspec.json.encode(replace(self.order, **changes)) + b"\n")
+        self.process.stdin.flush()
+        return msgspec.json.decode(self.process.stdout.readline(), type=Status)
+
+    def keepalived_group(self):
+        pid = self.process.pid
+        return int(Path(f"/proc/{pid}/task/{pid}/children").read_text().split()[0])
+
+
+def until(condition):
+    wait_until(condition, "not reached", PATIENCE_S)
+
+
+class KeeperTests(SynchronousTestCase):
+    if not (shutil.which("keepalived") and shutil.which("iptables")):
+        skip = "keepalived or iptables is not installed"
+
+    def setUp(self):
+        try:
+            self.lan = NamespaceNetwork()
+        except NamespacesUnavailable as error:
+            raise SkipTest(str(error)) from error
+        self.addCleanup(self.lan.remove)
+        self.a = self.host("a")
+        self.lan.add("b")
+
+    def host(self, name):
+        thread = NetworkThread(self.lan, name)
+        self.addCleanup(thread.stop)
+        return thread
+
+    def shell(self, host, command):
+        return subprocess.check_output(
+            [*self.lan.command_prefix(host), "sh", "-ec", command], text=True
+        )
+
+    def test_refuses_addresses_that_would_harm_the_machine(self):
+        self.shell("a", "ip route add default via 10.77.0.254")
+        for address, reason in {
+            "10.77.0.1/24": "machine's own",
+            "10.77.0.254/24": "router's",
+            "10.78.0.50/24": "(10.77.0.0/24)",
+            "10.77.0.50/8": "(10.77.0.0/24)",
+            "10.77.0.50/24\n}": "not an address",
+        }.items():
+            self.assertIn(reason, Keeper(self, "a", address).ask().defect)
+        self.assertIn("in use", Keeper(self, "a", "10.77.0.2/24").ask(check="free").defect)
+
+    def test_the_address_leaves_a_silent_agent_and_does_not_return(self):
+        first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
+        until(lambda: first.ask().holds)
+        until(lambda: second.ask().holds)
+        self.assertNotIn(ADDRESS, self.shell("a", "ip address"))
+        until(lambda: second.ask().holds and first.ask().hears)
+        self.assertFalse(first.ask().holds)
+
+    def test_two_clouds_are_independent_and_killed_processes_leave_no_address(self):
+        one, other = Keeper(self, "a"), Keeper(self, "a", "10.77.0.51/24")
+        until(lambda: one.ask().holds & other.ask().holds)
+        group = one.keepalived_group()
+        one.process.send_signal(signal.SIGSTOP)
+        os.killpg(group, signal.SIGKILL)
+        one.process.kill()
+        until(lambda: other.ask().holds and ADDRESS not in self.shell("a", "ip address"))
+
+    def test_a_client_behind_a_router_learns_that_the_holder_has_lost_power(self):
+        client = self.host("client")
+        self.lan.add("router")
+        outside = self.lan.command_prefix("client")[-1]
+        self.shell(
+            "router",
+            f"ip link add wan type veth peer name wan netns {outside}; ip link set wan up;"
+            " ip address add 192.0.2.1/24 dev wan; echo 1 > /proc/sys/net/ipv4/ip_forward;"
+            f" iptables -t nat -A PREROUTING -i wan -j DNAT --to {ADDRESS};"
+            " iptables -A FORWARD -m conntrack --ctstate INVALID -j DROP",
+        )
+        self.shell(
+            "client", "ip link del eth0; ip link set wan up; ip address add 192.0.2.2/24 dev wan"
+        )
+        for host in "ab":
+            self.shell(host, "ip route add default via 10.77.0.4")
+        first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
+        until(lambda: first.ask().holds)
+        self.addCleanup(self.a.call(socket.create_server, ("", 143)).close)
+        with client.call(socket.create_connection, ("192.0.2.1", 143)) as waiting:
+            orphans = first.ask().connections
+            self.assertEqual(orphans, [(143, *waiting.getsockname())])
+            # This does no harm where the connection exists.
+            self.assertEqual(first.ask(orphans=orphans).connections, orphans)
+            self.shell("a", "iptables -A INPUT -j DROP; iptables -A OUTPUT -j DROP")
+            until(
+                lambda: (
+                    second.ask(orphans=orphans).holds
+                    and waiting.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+                )
+            )
