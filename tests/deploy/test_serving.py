@@ -5,6 +5,7 @@ from twisted.internet.testing import MemoryReactorClock, StringTransport
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.serving import PATIENCE_S, PublicPort, probe
+from tests.web.core.test_application import FrontendTests
 
 HEAD = b"HTTP/1.0 200 OK\r\n\r\n"
 
@@ -63,3 +64,12 @@ class ProbeTests(SynchronousTestCase):
         probing.cancel()
         self.failureResultOf(probing, CancelledError)
         self.assertEqual(self.reactor.getDelayedCalls(), [])
+
+
+class AnswerTests(FrontendTests):
+    async def test_only_the_probe_depends_on_the_store(self):
+        browser = self.frontend.browser()
+        self.assertEqual((await browser.get("/healthz?store")).body, b"ok\n")
+        self.frontend.table.unavailable = True
+        self.assertEqual((await browser.get("/healthz?store")).body, b"the store does not answer\n")
+        self.assertEqual((await browser.get("/healthz")).body, b"ok\n")
