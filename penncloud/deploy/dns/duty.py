@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from typing import Final
 
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.dns import STATE_RECORD
-from penncloud.deploy.dns.loop import Loop
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.loop import Loop
 from penncloud.platform.environment import Environment
-from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.records import read_record
-from penncloud.store.table import Unavailable
 
 IDLE_INTERVAL_S: Final = 3.0
 
@@ -24,7 +22,7 @@ class DnsDuty:
         self._environment = environment
         self._layout = layout
         self._cloud = cloud
-        self._loop = Loop(environment.reactor, IDLE_INTERVAL_S, self._check)
+        self._loop = Loop(environment.reactor, "DNS", IDLE_INTERVAL_S, self._check)
         self._work: AsyncExitStack | None = None
 
     def start(self) -> None:
@@ -36,9 +34,8 @@ class DnsDuty:
             await self._work.aclose()
 
     async def _check(self) -> None:
-        with suppress(CallFailed, Unavailable):  # Others report these.
-            if self._work is None and (await read_record(self._cloud, STATE_RECORD)).value:
-                await self._begin()
+        if self._work is None and (await read_record(self._cloud, STATE_RECORD)).value:
+            await self._begin()
 
     async def _begin(self) -> None:
         from penncloud.deploy.dns.leader import Candidate

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from penncloud.deploy.dns.addresses import OUT_AFTER_S, Observation
 from penncloud.deploy.dns.keeper import Keeper
 from penncloud.deploy.dns.lease import LEASE_S, Lease, Superseded
-from penncloud.deploy.dns.loop import Loop
 from penncloud.deploy.dns.machine import Machine
 from penncloud.deploy.dns.state import Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts
+from penncloud.deploy.loop import Loop
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cluster import dns_report
@@ -38,7 +38,7 @@ class Candidate:
         self._machine = machine
         self._clock = machine.environment.reactor
         self._lease = Lease(machine.environment, machine.cloud, machine.name)
-        self._loop = Loop(self._clock, _STEP_S, self._step)
+        self._loop = Loop(self._clock, "DNS", _STEP_S, self._step)
         self._leader: _Leader | None = None
         self._abstains_until = 0.0
         self._may_have_report = True
@@ -107,9 +107,9 @@ class _Leader:
         # Whether each machine serves, and since when that is so.
         self._since: dict[str, tuple[bool, float]] = {}
         self._loops = (
-            Loop(clock, KEYS_INTERVAL_S, self._read_site),
-            Loop(clock, PROBE_PAUSE_S, self._watch),
-            Loop(clock, _STEP_S, self._keep),
+            Loop(clock, "DNS", KEYS_INTERVAL_S, self._read_site),
+            Loop(clock, "DNS", PROBE_PAUSE_S, self._watch),
+            Loop(clock, "DNS", _STEP_S, self._keep),
         )
 
     def start(self) -> None:

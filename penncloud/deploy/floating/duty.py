@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from typing import Final
 
 import msgspec
-from twisted.internet.defer import CancelledError, Deferred
-from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.deploy.agent import SupervisingAgent
@@ -17,14 +14,13 @@ from penncloud.deploy.floating.choice import may_hold, with_rivals
 from penncloud.deploy.floating.keeper_link import KeeperLink
 from penncloud.deploy.floating.orders import Connection, Order, Status
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.loop import Loop
 from penncloud.deploy.serving import probe, public_ports, withdrawal
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
 from penncloud.platform.floating_ports import announce_floating
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.endpoints import address_text
-from penncloud.rpc.errors import RpcError
 from penncloud.rpc.protocol import RpcProtocol
 from penncloud.services.cluster.floating_address import (
     REPORT_RECORD,
@@ -37,60 +33,24 @@ from penncloud.services.cluster.floating_address import (
 )
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator.records import update_record
-from penncloud.store.table import Unavailable
 
 IDLE_S: Final = 4.0
-# Less than half of `keeper.TAKE_S`.
 _ORDER_S: Final = 0.5
 _WEB_PROBE_S: Final = 1.0
 _MAIL_PROBE_S: Final = 3.0
 _VIEW_S: Final = 2.0
 _AFTER_DEFECT_S: Final = 10.0
 _CALL_TIMEOUT_S: Final = 2.0
-# A new holder passes the connections of the previous one in this many orders, because packets get lost, and
-# a machine that is cut off may still get the answers at first.
+# A new holder passes the connections of the previous one in this many orders, because packets get lost.
 _ORPHAN_ORDERS: Final = 10
 _ON_LOOPBACK: Final = "it listens on a loopback address; start it with `--host ADDRESS`"
+_SUBJECT: Final = "floating address"
 
 _log = Logger()
 
 
 class ListConnections(msgspec.Struct, tag="list-floating-connections", frozen=True):
     """Call to the agent of the holder; the answer is the last Status of its keeper."""
-
-
-class _Loop:
-    """Repeats `step` until `stop`, with the pause that `pause_s` returns."""
-
-    def __init__(
-        self,
-        environment: Environment,
-        step: Callable[[], Awaitable[None]],
-        pause_s: Callable[[], float],
-    ) -> None:
-        self._clock = environment.reactor
-        self._is_stopped = False
-        self._running = Deferred.fromCoroutine(self._run(step, pause_s))
-
-    def stop(self) -> None:
-        self._is_stopped = True
-        self._running.cancel()
-
-    async def _run(self, step: Callable[[], Awaitable[None]], pause_s: Callable[[], float]) -> None:
-        logged, next_s = "", 0.0
-        while not self._is_stopped:
-            try:
-                await deferLater(self._clock, next_s)
-                await step()
-            except (CancelledError, Unavailable, RpcError):
-                pass  # Others report that the cloud does not answer.
-            except PennCloudError as error:
-                if str(error) != logged:
-                    logged = str(error)
-                    _log.warn("floating address: {why}", why=logged)
-            except Exception:  # noqa: BLE001 - the next step may succeed
-                _log.failure("keeping the floating address failed")
-            next_s = pause_s()
 
 
 class FloatingDuty:
@@ -100,18 +60,15 @@ class FloatingDuty:
         self._environment = environment
         self._layout = layout
         self._agent = agent
-        self._loop: _Loop | None = None
+        self._loop = Loop(environment.reactor, _SUBJECT, IDLE_S, self._step)
         self._candidate: _Candidate | None = None
         agent.calls.on_call(ListConnections, self._list_connections, frozenset(("admin",)))
 
     def start(self) -> None:
-        self._loop = _Loop(
-            self._environment, self._step, lambda: _ORDER_S if self._candidate else IDLE_S
-        )
+        self._loop.start()
 
     async def stop(self) -> None:
-        if self._loop is not None:
-            self._loop.stop()
+        self._loop.stop()
         await self._resign()
 
     async def _resign(self) -> None:
@@ -122,6 +79,7 @@ class FloatingDuty:
     async def _step(self) -> None:
         # This fails in a minority. The keeper then gets no order, and gives the address up.
         floating = await read_floating(self._agent.cloud)
+        self._loop.pause_s = _ORDER_S if floating else IDLE_S
         if self._candidate and (floating is None or floating.setting != self._candidate.setting):
             await self._resign()
         is_public = not is_loopback(self._agent.topology.host)
@@ -160,12 +118,14 @@ class _Candidate:
         self._orphans: list[Connection] = []
         self._orders_as_holder = 0
         self._loops = [
-            _Loop(environment, self._probe_web, lambda: _WEB_PROBE_S),
-            _Loop(environment, self._probe_mail, lambda: _MAIL_PROBE_S),
-            _Loop(environment, self._read_view, lambda: _VIEW_S),
-            _Loop(environment, self._report, lambda: _ORDER_S),
-            _Loop(environment, self._copy_connections, lambda: _ORDER_S),
+            Loop(environment.reactor, _SUBJECT, _WEB_PROBE_S, self._probe_web),
+            Loop(environment.reactor, _SUBJECT, _MAIL_PROBE_S, self._probe_mail),
+            Loop(environment.reactor, _SUBJECT, _VIEW_S, self._read_view),
+            Loop(environment.reactor, _SUBJECT, _ORDER_S, self._report),
+            Loop(environment.reactor, _SUBJECT, _ORDER_S, self._copy_connections),
         ]
+        for loop in self._loops:
+            loop.start()
 
     async def stop(self) -> None:
         for loop in self._loops:
@@ -188,7 +148,6 @@ class _Candidate:
                 str(self.setting),
                 topology.number,
                 may_hold=may_hold(self._own, others),
-                is_vacant=not any(each.holds for each in others.values()),
                 orphans=self._orphans,
             )
             self._note(await self._keeper.give(order))

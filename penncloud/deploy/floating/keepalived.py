@@ -17,8 +17,10 @@ from typing import Final
 from penncloud.deploy.floating.network import Interface, find_program
 from penncloud.platform.errors import ConfigurationError
 
-# Another machine takes over when three advertisements are missing.
-ADVERT_S: Final = 0.7
+ADVERT_S: Final = 0.5
+# Another machine takes over when so many advertisements are missing, or at once if the holder resigns. This
+# takes longer than `keeper.HOLD_S`, so that two machines which are cut apart never both have the address.
+_MISSED_ADVERTS: Final = 11
 _PR_SET_PDEATHSIG: Final = 1
 _VRRP: Final = 112
 _STOP_TIMEOUT_S: Final = 3.0
@@ -43,6 +45,7 @@ vrrp_instance penncloud {{
     virtual_router_id {router_id}
     priority {priority}
     advert_int {advert_s}
+    down_timer_adverts {missed_adverts}
     virtual_ipaddress {{
         {address}
     }}
@@ -99,6 +102,7 @@ class Keepalived:
                 # Machines with different priorities do not take over at the same moment.
                 priority=250 - 23 * (machine_number - 1) % 249,
                 advert_s=ADVERT_S,
+                missed_adverts=_MISSED_ADVERTS,
             )
         )
         self._process = subprocess.Popen(

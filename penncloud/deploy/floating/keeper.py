@@ -22,11 +22,8 @@ from penncloud.deploy.floating.network import Interface, find_program
 from penncloud.deploy.floating.orders import MAX_LINE_BYTES, Order, Status, parse_floating
 from penncloud.platform.errors import ConfigurationError
 
-# An order lets the holder keep the address for this time, which outlasts an election of the coordinators.
+# An order is valid for this time, which outlasts an election of the coordinators.
 HOLD_S: Final = 4.0
-# While another machine has the address, an order is valid only for this time. A machine that is cut off
-# misses the advertisements later than that, so it does not take the address from a working holder.
-TAKE_S: Final = 1.8 * ADVERT_S
 _LIFETIME_S: Final = 4
 _RENEW_S: Final = 1.0
 _TICK_S: Final = 0.1
@@ -54,14 +51,13 @@ class _Keeper:
                 self._interface.tickle(order.orphans)
         return Status(
             holds=self._holds,
-            hears=self._ordered_at - self.keepalived.heard_at < 3 * ADVERT_S,
+            hears=self._ordered_at - self.keepalived.heard_at < 4 * ADVERT_S,
             connections=self._interface.connections() if self._holds else [],
         )
 
     def tick(self) -> None:
         now, keepalived = _now(), self.keepalived
-        valid_s = HOLD_S if self._holds or self._order.is_vacant else TAKE_S
-        is_allowed = self._order.may_hold and now - self._ordered_at < valid_s
+        is_allowed = self._order.may_hold and now - self._ordered_at < HOLD_S
         if not is_allowed or keepalived.state != "MASTER":
             self._release()
         if is_allowed != self._is_allowed:

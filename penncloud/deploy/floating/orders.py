@@ -20,7 +20,6 @@ Connection = tuple[_Port, str, _Port]
 class Order(msgspec.Struct, frozen=True):
     """An order expires unless the agent repeats it.
 
-    is_vacant: no other running machine says that it has the address.
     orphans: the connections of the previous holder.
     check: change nothing, and only say whether the address is possible on this machine, or also free.
     """
@@ -28,7 +27,6 @@ class Order(msgspec.Struct, frozen=True):
     address: str
     machine_number: Annotated[int, msgspec.Meta(ge=1)] = 1
     may_hold: bool = False
-    is_vacant: bool = False
     orphans: list[Connection] = []
     check: Literal["", "possible", "free"] = ""
 

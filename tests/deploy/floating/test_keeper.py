@@ -90,6 +90,14 @@ class KeeperTests(SynchronousTestCase):
         until(lambda: second.ask().holds and first.ask().hears)
         self.assertFalse(first.ask().holds)
 
+    def test_a_holder_that_is_cut_off_gives_up_before_another_takes_over(self):
+        first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
+        until(lambda: first.ask().holds)
+        until(lambda: first.ask().holds & second.ask().hears)
+        self.shell("b", "iptables -A INPUT -j DROP; iptables -A OUTPUT -j DROP")
+        until(lambda: second.ask().holds)
+        self.assertNotIn(ADDRESS, self.shell("a", "ip address"))
+
     def test_two_clouds_are_independent_and_killed_processes_leave_no_address(self):
         one, other = Keeper(self, "a"), Keeper(self, "a", "10.77.0.51/24")
         until(lambda: one.ask().holds & other.ask().holds)

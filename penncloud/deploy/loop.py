@@ -1,4 +1,4 @@
-"""Background work that repeats, and survives its errors."""
+"""Background work of an agent that repeats, and survives its errors."""
 
 from __future__ import annotations
 
@@ -11,16 +11,21 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.errors import RpcError
+from penncloud.store.table import Unavailable
 
 
 class Loop:
-    """Calls `step` between `start` and `stop`, with a pause after each call."""
+    """Calls `step` between `start` and `stop`, with `pause_s` after each call. `subject` is for the log."""
 
     log = Logger()
 
-    def __init__(self, clock: Any, pause_s: float, step: Callable[[], Awaitable[None]]) -> None:
+    def __init__(
+        self, clock: Any, subject: str, pause_s: float, step: Callable[[], Awaitable[None]]
+    ) -> None:
         self._clock = clock
-        self._pause_s = pause_s
+        self._subject = subject
+        self.pause_s = pause_s
         self._step = step
         self._running: Deferred[None] | None = None
         # A call can turn the cancellation into its own error.
@@ -38,14 +43,15 @@ class Loop:
         logged = ""
         while not self._is_stopped:
             try:
-                with suppress(CancelledError):
+                # Others report that the cloud does not answer.
+                with suppress(CancelledError, Unavailable, RpcError):
                     await self._step()
             except PennCloudError as error:
                 if str(error) != logged and not self._is_stopped:
                     logged = str(error)
-                    self.log.info("DNS: {why}", why=logged)
+                    self.log.warn("{subject}: {why}", subject=self._subject, why=logged)
             except Exception:  # noqa: BLE001 - the next call may succeed
-                self.log.failure("keeping the DNS records has failed")
+                self.log.failure("{subject}: a step has failed", subject=self._subject)
             if not self._is_stopped:
                 with suppress(CancelledError):
-                    await deferLater(self._clock, self._pause_s)
+                    await deferLater(self._clock, self.pause_s)
