@@ -56,3 +56,7 @@ class DnsTests(SynchronousTestCase):
         self.first.kill_all()
         self.until_addresses(2, 3)
         self.assertIn("ip4:127.0.0.1", self.bind.lookup(DOMAIN, "TXT")[0])
+        self.assertIn("changes DNS by itself", second.run("node", "remove", "machine-1"))
+        wait_until(
+            lambda: "ip4:127.0.0.1" not in self.bind.lookup(DOMAIN, "TXT")[0], "in SPF", PATIENCE_S
+        )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, Final
 
@@ -14,6 +15,9 @@ from penncloud.cli.running._running import print_line
 from penncloud.deploy.configuration import current_value, read_cluster
 from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_loopback, is_public
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.cluster.dns_report import read_dns_report
+from penncloud.services.cluster.floating_address import read_floating
 from penncloud.store.client.directory import ClusterView, ServerDirectory
 from penncloud.store.coordinator.machines import by_machine, removal_hints, survival
 from penncloud.store.table import Unavailable
@@ -24,6 +28,7 @@ _POLL_S: Final = 0.5
 _ENOUGH_MACHINES: Final = 3
 # While the leader changes or heartbeats are late, moving coordinators can look settled for some polls.
 _DOUBTFUL_POLLS: Final = 10
+_NEEDS_PTR: Final = "Each machine sends mail, so each public address needs a PTR record."
 
 
 async def show_growth(
@@ -51,7 +56,7 @@ async def show_growth(
         print_line(f"This goes on in the background. Watch it: penncloud status --data {data}")
     hosts = [one.host for one in by_machine(view.nodes) if one.state != "dead"] if view else []
     if len(hosts) >= _ENOUGH_MACHINES or (view and survival(view).level == "any"):
-        print_line("\n" + dns_advice(layout, hosts))
+        print_line("\n" + (await _kept_addresses(directory) or dns_advice(layout, hosts)))
     else:
         print_line("To add another machine: penncloud node invite")
 
@@ -73,6 +78,19 @@ def _progress(view: ClusterView, machine: str) -> str:
     copying = sum(bool(own.intersection(tablet.learners)) for tablet in view.tablets)
     text = f"{machine} has {copies} of {len(view.tablets)} tablets"
     return f"{text}, copying {copying}" if copying else text
+
+
+async def _kept_addresses(directory: ServerDirectory) -> str:
+    """Return how users find a new machine without new records, or ""."""
+    with suppress(CallFailed, Unavailable):
+        if floating := await read_floating(directory):
+            return (
+                f"With keepalived installed, this machine can take the floating address {floating.setting}:"
+                f" see `penncloud address show`.\n{_NEEDS_PTR}"
+            )
+        if await read_dns_report(directory):
+            return f"The cloud adds this machine to DNS: see `penncloud dns status`.\n{_NEEDS_PTR}"
+    return ""
 
 
 def dns_advice(layout: Layout, hosts: Sequence[str]) -> str:

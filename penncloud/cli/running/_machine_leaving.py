@@ -44,10 +44,12 @@ from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
+from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
 from penncloud.store.coordinator.invitations import bar_machine, read_invitations
 from penncloud.store.coordinator.machines import by_machine, survival
 from penncloud.store.coordinator.raft_store import RaftStore, inspect
+from penncloud.store.coordinator.records import RecordReader
 from penncloud.store.coordinator.take_over import StoredCoordinator
 from penncloud.store.table import Unavailable
 
@@ -62,6 +64,11 @@ _IF_STOLEN_WITH_DATABASE: Final = (
     "The machine had the key that signs certificates, and access to the database. If somebody else may have"
     " its disk or a copy, first change the passwords of the database and the bucket. Then run `penncloud ca"
     " rotate`, change the passwords in the configuration, and give the backups a new target and key."
+)
+_EDIT_DNS: Final = "Remove its address from DNS."
+_KEPT_DNS: Final = (
+    "The cloud changes DNS by itself. Every machine can read the provider's key: to replace it, repeat"
+    " `penncloud dns connect`."
 )
 
 
@@ -110,15 +117,18 @@ def add_to(actions: Any) -> None:
 
 def _leave(arguments: argparse.Namespace) -> int:
     layout = Layout.at(arguments.data)
+    about_dns = _EDIT_DNS
     if not removal.has_left(layout):
         topology = _topology(layout)
 
         async def leave(coordinators: CloudClient, environment: Environment) -> int:
+            nonlocal about_dns
             if arguments.undo:
                 await _drain(coordinators, topology, draining=False)
                 print(f"{topology.machine} stays in the cloud")
                 return DONE
             try:
+                about_dns = await _dns_advice(coordinators)
                 await _move_away(arguments, coordinators, environment, topology)
             except CallFailed as error:
                 if error.code != "REMOVED":
@@ -132,11 +142,15 @@ def _leave(arguments: argparse.Namespace) -> int:
     if_stolen = _IF_STOLEN_WITH_DATABASE if read_cluster(layout).store.url else _IF_STOLEN
     removal.delete_secrets(layout)
     print(
-        f"This machine has left the cloud, and its keys are deleted. Remove its address from DNS, and"
-        f" delete {layout.root}, which may still have data of users."
+        f"This machine has left the cloud, and its keys are deleted. {about_dns}"
+        f" Delete {layout.root}, which may still have data of users."
     )
     print(if_stolen)
     return DONE
+
+
+async def _dns_advice(records: RecordReader, by_hand: str = _EDIT_DNS) -> str:
+    return _KEPT_DNS if await read_dns_report(records) else by_hand
 
 
 async def _move_away(
@@ -239,11 +253,12 @@ async def remove_machine(
         raise PennCloudError(f"this is {machine}: use `penncloud node leave`")
     if (count := removal.tablets_only_on(view, machine)) and not arguments.accept_data_loss:
         raise PennCloudError(_only_copies(count, [machine]))
+    about_dns = await _dns_advice(coordinators)
     # First, so that it cannot return when it is half removed.
     await bar_machine(coordinators, number)
     await removal.forget_report(coordinators, machine)
     await removal.forget_servers(coordinators, nodes, with_tablets=True)
-    print(f"Removed {machine}. All servers refuse it from now on. Remove its address from DNS.")
+    print(f"Removed {machine}. All servers refuse it from now on. {about_dns}")
     print(if_stolen)
     view = await coordinators.view()
     # The leader forgets a removed coordinator a moment later.
@@ -276,14 +291,17 @@ def _take_over(arguments: argparse.Namespace) -> int:
     lost = {f"machine-{number}": number for number in map(_number, arguments.lost)}
     if topology.machine in lost:
         raise ConfigurationError(f"this is {topology.machine}: name the machines that are lost")
+    about_dns = "Remove the lost machines from DNS."
 
     async def take_over(coordinators: CoordinatorClient, environment: Environment) -> int:
+        nonlocal about_dns
         with suppress(Unavailable):
             await coordinators.view()
             raise PennCloudError(
                 f"the coordinators of the cloud work: use `penncloud node remove {next(iter(lost))}`"
             )
         own_id, stored = _stored_coordinator(layout, topology)
+        about_dns = await _dns_advice(stored, about_dns)
         await _check_lost(environment, stored.nodes, list(lost), own_id)
         if (count := stored.tablets_only_on(lost)) and not arguments.accept_data_loss:
             raise PennCloudError(_only_copies(count, list(lost)))
@@ -302,7 +320,7 @@ def _take_over(arguments: argparse.Namespace) -> int:
     unit = enabled_unit(layout.root)
     _run(["systemctl", "start", unit] if unit else _penncloud("up", layout, "--detach"))
     print(
-        f"{topology.machine} has taken over. Remove the lost machines from DNS, and add new ones with"
+        f"{topology.machine} has taken over. {about_dns} Add new machines with"
         f" `penncloud node invite --data {shlex.quote(str(layout.root))}`."
     )
     print(_IF_STOLEN)

@@ -23,6 +23,7 @@ from penncloud.deploy.floating.orders import parse_floating
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.cluster.floating_address import Placement, read_placement
 from penncloud.store.client.directory import ServerDirectory
 
@@ -77,6 +78,8 @@ def _set(arguments: argparse.Namespace) -> int:
         advice = (
             f"Let the cloud's name, or the forwarded ports of your router, lead to {address.ip}."
         )
+        if await read_dns_report(cloud.directory):
+            advice = f"The cloud changes DNS by itself. Behind a router, forward the ports to {address.ip}."
         return f"{_as_text(placement)}\n\n{advice}"
 
     return change_cloud(arguments, change, needs_directory=True)
@@ -85,9 +88,14 @@ def _set(arguments: argparse.Namespace) -> int:
 def _remove(arguments: argparse.Namespace) -> int:
     async def change(cloud: Cloud, actor: str) -> str:
         removed = await _admin(cloud).remove(actor)
-        return (
-            f"Removed {removed}. Lead users to the machines' own addresses." if removed else _NONE
-        )
+        if removed is None:
+            return _NONE
+        if dns := await read_dns_report(cloud.directory):
+            return (
+                f"Removed {removed}. The cloud changes DNS by itself, which users notice within"
+                f" {dns.ttl_s} s. Behind a router, forward the ports to one machine."
+            )
+        return f"Removed {removed}. Lead users to the machines' own addresses."
 
     return change_cloud(arguments, change, needs_directory=True)
 

@@ -29,6 +29,7 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_public
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.typed_text import decode_typed
 from penncloud.services.cluster.dns_report import (
     PROVIDERS,
     DnsReport,
@@ -126,7 +127,10 @@ def _for_each(text: Callable[[ProviderKind], str]) -> str:
 
 def read_provider(name: str, server: str, key_file: str) -> Provider:
     """Raises ConfigurationError."""
-    key = read_input(key_file, MAX_KEY_CHARS).decode("utf-8-sig", "replace")
+    try:
+        key, _ = decode_typed(read_input(key_file, MAX_KEY_CHARS))
+    except UnicodeError:
+        raise ConfigurationError(f"{key_file} is not a text; save it in UTF-8") from None
     return Provider(name, key, server.strip())
 
 
@@ -276,10 +280,13 @@ def _machines_text(report: DnsReport) -> str:
 
 
 def _private_addresses(report: DnsReport) -> list[str]:
-    wanted = {text.partition(" ")[2] for each in report.entries for text in each.wanted}
+    entries = [each for each in report.entries if each.id.startswith("A:")]
+    wanted = {text.partition(" ")[2] for each in entries for text in each.wanted}
+    owners = {x: name for name, machine in report.machines.items() for x in machine.addresses}
+    anyone = next(iter(report.machines), "MACHINE")  # for a floating address
     return [
-        f"Note: {address} is private. For users on the internet: penncloud dns address {name} ADDRESS"
-        for name, machine in report.machines.items()
-        for address in machine.addresses
-        if address in wanted and not is_public(address)
+        f"Note: {address} is private. For users on the internet:"
+        f" penncloud dns address {owners.get(address, anyone)} ADDRESS"
+        for address in sorted(wanted)
+        if not is_public(address)
     ]

@@ -5,14 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
-from ipaddress import ip_address
+from ipaddress import ip_interface
 from typing import Final
 
 from msgspec import structs
 from twisted.internet.task import deferLater
 
 from penncloud.deploy.cloud_access import CloudAccess
-from penncloud.deploy.dns.machine import Machine, agent_hosts, open_machine
+from penncloud.deploy.dns.machine import (
+    Machine,
+    agent_hosts,
+    machine_names,
+    open_machine,
+    router_addresses,
+)
 from penncloud.deploy.dns.plan import Owned
 from penncloud.deploy.dns.state import Challenges, Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts, Survey
@@ -22,6 +28,7 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.dns_report import PROVIDERS, RECORD, DnsReport, read_dns_report
+from penncloud.services.cluster.floating_address import Floating, read_floating
 from penncloud.store.coordinator.records import update_record
 from penncloud.store.table import Unavailable
 
@@ -58,7 +65,7 @@ class DnsAdmin:
         self, connection: Connection, addresses: Sequence[str] = (), replace: Sequence[str] = ()
     ) -> DnsReport:
         """Return what `connect` would do."""
-        state = self._connected(await read_state(self._cloud), connection, addresses)
+        state = (await self._connecting(connection, addresses))(await read_state(self._cloud))
         survey = await self._survey(state)
         state = _consent(survey, state, replace)(state)
         return survey.report(state, survey.plan(state))
@@ -71,15 +78,11 @@ class DnsAdmin:
         replace: Sequence[str] = (),
     ) -> None:
         """Let the cloud keep its records, if the provider accepts the key. This also changes a key."""
-        state = self._connected(await read_state(self._cloud), connection, addresses)
+        connected = await self._connecting(connection, addresses)
+        state = connected(await read_state(self._cloud))
         consent = _consent(await self._survey(state), state, replace)
         target = ", ".join([repr(connection.provider), *addresses, *replace])
-        await self._change(
-            actor,
-            "connect DNS",
-            target,
-            lambda x: consent(self._connected(x, connection, addresses)),
-        )
+        await self._change(actor, "connect DNS", target, lambda x: consent(connected(x)))
 
     async def replace(self, actor: str, ids: Sequence[str]) -> None:
         """Consent to the removal of foreign records, or to records that wait for others."""
@@ -90,11 +93,15 @@ class DnsAdmin:
     async def set_addresses(self, actor: str, machine: str, addresses: Sequence[str]) -> None:
         """Give a machine its public addresses. Without any, it has its own again."""
         known = agent_hosts(await self._cloud.view())
-        if machine not in known:
+        if machine not in known and machine not in (await read_state(self._cloud)).addresses:
             raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")
         target = f"{machine}: {', '.join(addresses) or 'its own'}"
+        floating = await read_floating(self._cloud)
         await self._change(
-            actor, "set public address", target, lambda x: _with_addresses(x, machine, addresses)
+            actor,
+            "set public address",
+            target,
+            lambda x: _with_addresses(x, machine, addresses, floating),
         )
 
     async def disconnect(self, actor: str) -> None:
@@ -158,13 +165,18 @@ class DnsAdmin:
                 )
             await deferLater(clock, _POLL_S)
 
-    def _connected(
-        self, state: DnsState, connection: Connection, addresses: Sequence[str]
-    ) -> DnsState:
+    async def _connecting(
+        self, connection: Connection, addresses: Sequence[str]
+    ) -> Callable[[DnsState], DnsState]:
         _check(connection)
-        if addresses:
-            state = _with_addresses(state, self._machine.name, addresses)
-        return structs.replace(state, connection=connection, failures=0, retry_at=0.0)
+        floating = await read_floating(self._cloud)
+
+        def connected(state: DnsState) -> DnsState:
+            if addresses:
+                state = _with_addresses(state, self._machine.name, addresses, floating)
+            return structs.replace(state, connection=connection, failures=0, retry_at=0.0)
+
+        return connected
 
     async def _survey(self, state: DnsState) -> Survey:
         if state.connection is None:
@@ -173,11 +185,13 @@ class DnsAdmin:
         site, zones = machine.site(), machine.zones(state.connection.provider)
         if "." not in site.domains[0]:
             raise ConfigurationError(f"the cloud's domain, {site.domains[0]}, is not a name in DNS")
+        view = await self._cloud.view()
         facts = Facts(
             site,
             await machine.key_records(site, {}),
-            await machine.addresses(await self._cloud.view(), state.addresses),
-            await machine.floating_addresses(state.addresses),
+            await machine.addresses(view, state.addresses),
+            await machine.floating_addresses(state),
+            machine_names(view),
         )
         survey = Survey(zones, facts, state, self._now())
         await survey.read(state)
@@ -221,17 +235,24 @@ def _check(connection: Connection) -> None:
         )
 
 
-def _with_addresses(state: DnsState, machine: str, texts: Sequence[str]) -> DnsState:
-    addresses = sorted({_parse_address(each) for each in texts})
+def _with_addresses(
+    state: DnsState, machine: str, texts: Sequence[str], floating: Floating | None
+) -> DnsState:
+    """All machines with a floating address have one router, so its earlier address ends for all."""
+    addresses = sorted(
+        {_parse_address(x) for text in texts for x in text.replace(",", " ").split() or [text]}
+    )
     if len(addresses) > MAX_ADDRESSES:
         raise ConfigurationError(f"a machine can have up to {MAX_ADDRESSES} addresses")
-    given = state.addresses | {machine: addresses}
+    router = router_addresses(floating, state.addresses)
+    given = {name: [x for x in its if x not in router] for name, its in state.addresses.items()}
+    given[machine] = addresses
     return structs.replace(state, addresses={name: each for name, each in given.items() if each})
 
 
 def _parse_address(text: str) -> str:
     try:
-        address = ip_address(text.strip(" ,[]"))
+        address = ip_interface(text.strip("[]")).ip
     except ValueError:
         raise ConfigurationError(f"“{text}” is not an IP address") from None
     if address.is_unspecified or address.is_multicast or address.is_link_local or "%" in text:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from penncloud.deploy.dns.addresses import OUT_AFTER_S, Observation
 from penncloud.deploy.dns.keeper import Keeper
 from penncloud.deploy.dns.lease import LEASE_S, Lease, Superseded
-from penncloud.deploy.dns.machine import Machine
+from penncloud.deploy.dns.machine import Machine, machine_names
 from penncloud.deploy.dns.state import Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts
 from penncloud.deploy.loop import Loop
@@ -103,6 +103,7 @@ class _Leader:
         self._keys: Sequence[DnsRecord] = ()
         self._addresses: dict[str, list[str]] = {}
         self._floating: Sequence[str] = ()
+        self._names: Sequence[str] = ()
         self._watched_revision = -1
         # Whether each machine serves, and since when that is so.
         self._since: dict[str, tuple[bool, float]] = {}
@@ -127,7 +128,7 @@ class _Leader:
     async def _keep(self) -> None:
         state = await read_state(self._machine.cloud)
         if state.connection == self.connection and state.revision == self._watched_revision:
-            facts = Facts(self._site, self._keys, self._addresses, self._floating)
+            facts = Facts(self._site, self._keys, self._addresses, self._floating, self._names)
             with suppress(Superseded):
                 await self.keeper.keep(state, facts)
 
@@ -138,14 +139,14 @@ class _Leader:
         if machine.name not in addresses:
             return  # The view is incomplete.
         self.is_alone = len(addresses) == 1
-        floating = await machine.floating_addresses(state.addresses)
+        floating = await machine.floating_addresses(state)
         names = [name for name, own in addresses.items() if own and not floating]
         observations = await self._observe(names, view, state)
         rotation = state.rotation.after(observations, machine.environment.now())
         if rotation != state.rotation:
             await self._lease.confirm()
             await update_state(machine.cloud, lambda each: replace(each, rotation=rotation))
-        self._addresses, self._floating = addresses, floating
+        self._addresses, self._floating, self._names = addresses, floating, machine_names(view)
         self._watched_revision = state.revision
 
     async def _observe(

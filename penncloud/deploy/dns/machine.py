@@ -6,7 +6,8 @@ import re
 import socket
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
+from itertools import chain
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -21,6 +22,7 @@ from penncloud.deploy.configuration import current_value, read_cluster, read_top
 from penncloud.deploy.dns.lexicon import LexiconZones
 from penncloud.deploy.dns.plan import Owned
 from penncloud.deploy.dns.rfc2136 import Rfc2136Zones
+from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.dns.wanted import Site
 from penncloud.deploy.dns.zones import Zones, is_within
 from penncloud.deploy.layout import Layout
@@ -32,7 +34,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.cluster.dns_report import Provider
-from penncloud.services.cluster.floating_address import read_floating
+from penncloud.services.cluster.floating_address import Floating, read_floating
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.services.mail.authentication.sts_policies import configured_policy
@@ -112,6 +114,8 @@ class Machine:
             policy=configured_policy(cluster, [mail_host]),
             certified_hosts=certified,
             smart_host=self._setting("smtp", "smart_host"),
+            has_web_name=bool(certified or accepted)
+            or urlsplit(self._setting("http", "lb_url")).hostname in hosts,
         )
 
     def _setting(self, section: str, key: str) -> str:
@@ -133,14 +137,19 @@ class Machine:
             records += [dkim_record(each) for each in keys]
         return records
 
-    async def floating_addresses(self, given: Mapping[str, Sequence[str]]) -> list[str]:
-        """Return the floating address, if any. A private one is behind the router with the `given` ones."""
+    async def floating_addresses(self, state: DnsState) -> list[str]:
+        """Return the addresses of the router before the floating address, or that one while it works."""
         floating = await read_floating(self.cloud)
         if floating is None:
             return []
-        router = sorted({each for addresses in given.values() for each in addresses})
-        address = floating.setting.address
-        return router if router and not is_public(address) else [address]
+        if router := router_addresses(floating, state.addresses):
+            return router
+        address, reports = floating.setting.address, floating.reports.values()
+        # While it moves, no machine has it.
+        is_moving = any(each.record.value == address for each in state.owned.values()) and not all(
+            each.defect for each in reports
+        )
+        return [address] if is_moving or any(each.holds for each in reports) else []
 
     async def addresses(
         self, view: ClusterView, given: Mapping[str, Sequence[str]]
@@ -153,7 +162,8 @@ class Machine:
             name: list(given.get(name) or await self._addresses_of(host))
             for name, host in agent_hosts(view).items()
         }
-        if not any(is_public(each) for addresses in found.values() for each in addresses):
+        # Those of a removed machine count, too: the users are still on the internet.
+        if not any(map(is_public, chain(*found.values(), *given.values()))):
             return found
         return {
             name: [each for each in addresses if name in given or is_public(each)]
@@ -196,6 +206,21 @@ async def open_machine(
 def agent_hosts(view: ClusterView) -> dict[str, str]:
     """Return the address of each machine within the cloud, by name."""
     return dict(sorted((machine_of(x), x.host) for x in view.nodes if x.role == "agent"))
+
+
+def router_addresses(floating: Floating | None, given: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the `given` addresses from which a router can forward ports to a private floating address."""
+    if floating is None or is_public(floating.setting.address):
+        return []
+    network = ip_interface(str(floating.setting)).network
+    addresses = map(ip_address, set(chain(*given.values())))
+    return sorted(str(x) for x in addresses if x.version == network.version and x not in network)
+
+
+def machine_names(view: ClusterView) -> list[str]:
+    """Return the names by which machines reach each other."""
+    hosts = agent_hosts(view).values()
+    return [each.lower().removesuffix(".") for each in hosts] if len(hosts) > 1 else []
 
 
 def _name(text: str) -> str:

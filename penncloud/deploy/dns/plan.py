@@ -110,7 +110,10 @@ class Plan:
         elif slot.kind == "MX" and (foreign or slot.id in self._refused):
             self._shared.add(slot.id)
         self._own(slot.kind, [*ours, *add])
-        reason = "" if keys else "no machine has a known address"
+        if slot.name in self._wishes.machine_names and not keys:
+            reason = "it is the name of one machine"
+        elif not keys:
+            reason = "no machine has a known address"
         self._add_entry(slot, add=add, remove=remove, foreign=foreign, reason=reason)
 
     def _is_alias_of_host(self, slot: Slot, rivals: Sequence[DnsRecord]) -> bool:
@@ -167,6 +170,7 @@ class Plan:
             old_keys += is_recent
             # After a refusal, a record that should be gone may still lead to this one.
             is_needed = owned.kind == "A" and any(x.startswith("MX:") for x in self._refused)
+            is_needed |= owned.kind == "A" and record.name in self._wishes.machine_names
             if not (is_needed or (is_recent and old_keys <= MAX_OLD_KEYS)):
                 slots.setdefault((owned.kind, record.name), []).append(record)
         for (kind, name), records in slots.items():

@@ -32,6 +32,7 @@ from penncloud.deploy.dns.zones import DELEGATION, Change, Listing, ProviderFail
 from penncloud.platform.config import parse_address
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.typed_text import first_lookalike
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 
 TIMEOUT_S: Final = 5.0
@@ -46,11 +47,15 @@ _ALGORITHMS: Final = {
 def parse_key(text: str) -> dns.tsig.Key:
     """Parse the first `key` statement of BIND's configuration. Raises ConfigurationError."""
     words = [quoted or plain for quoted, plain in _TOKEN.findall(text) if quoted or plain]
-    fields = dict(zip(words[0:6:2], words[1:6:2], strict=False))
+    fields = dict(zip(map(str.lower, words[0:6:2]), words[1:6:2], strict=False))
     try:
         secret = base64.b64decode("".join(fields["secret"].split()), validate=True)
         return dns.tsig.Key(fields["key"], secret, _ALGORITHMS[fields["algorithm"].lower()])
     except (KeyError, ValueError, dns.exception.DNSException):
+        if lookalike := first_lookalike(text.replace("\r", "")):
+            raise ConfigurationError(
+                f"the key is not as tsig-keygen writes it: it has {lookalike}"
+            ) from None
         raise ConfigurationError(
             'expected a key as tsig-keygen writes it: key "NAME" { algorithm hmac-sha256; secret "..."; };'
         ) from None

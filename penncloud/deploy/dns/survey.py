@@ -25,6 +25,7 @@ class Facts:
     keys: Sequence[DnsRecord]
     machines: Mapping[str, list[str]]
     floating: Sequence[str]
+    machine_names: Sequence[str]
 
     def members(self, state: DnsState) -> list[str]:
         """Return the machines whose addresses are wanted."""
@@ -43,6 +44,7 @@ class Facts:
             self.keys,
             state.connection.spf_includes,
             challenges.texts if is_recent else {},
+            self.machine_names,
         )
 
     def _addresses(self, names: Iterable[str]) -> list[str]:
@@ -159,6 +161,17 @@ class Survey:
             for name in dict.fromkeys([*site.hosts, *site.domains])
             if name not in self._zone_by_name
         ]
+        notes += [
+            f"{name} cannot follow the machines, because they reach one of them by this name:"
+            " give that one another `--advertise`"
+            for name in site.hosts
+            if name in self._facts.machine_names
+        ]
+        if not site.has_web_name:
+            notes.append(
+                f"the pages do not accept the name {site.hosts[0]}: add it to acme_names in [cluster],"
+                " or to host_names in [http]"
+            )
         has_spf = any(each.kind == "SPF" for each in plan.owned.values())
         if site.smart_host and has_spf and not self._wishes.spf_includes:
             notes.append(

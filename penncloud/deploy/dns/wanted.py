@@ -28,6 +28,7 @@ class Site:
     policy: Policy
     certified_hosts: Sequence[str] = ()
     smart_host: str = ""
+    has_web_name: bool = True
 
 
 @frozen
@@ -37,6 +38,7 @@ class Wishes:
     addresses: those to which users are sent.
     own_addresses: those of all machines, because one that is out of DNS may still send mail.
     keys: the DKIM records. challenges: the texts for ACME by host.
+    machine_names: those by which machines reach each other. Their addresses stay as they are.
     """
 
     site: Site
@@ -46,6 +48,7 @@ class Wishes:
     keys: Sequence[DnsRecord] = ()
     spf_includes: Sequence[str] = ()
     challenges: Mapping[str, Sequence[str]] = {}
+    machine_names: Sequence[str] = ()
 
 
 @frozen
@@ -69,10 +72,7 @@ class Slot:
 def wanted_slots(wishes: Wishes) -> list[Slot]:
     """Return all slots, each after those that it needs."""
     site = wishes.site
-    slots = [
-        Slot("A", host, [DnsRecord.of_address(host, x) for x in wishes.addresses], (), wishes.ttl_s)
-        for host in site.hosts
-    ]
+    slots = [_address_slot(wishes, host) for host in site.hosts]
     slots += [_slot("DKIM", each) for each in wishes.keys]
     for domain in site.domains:
         slots += _domain_slots(wishes, domain)
@@ -89,6 +89,11 @@ def wanted_slots(wishes: Wishes) -> list[Slot]:
 
 def challenge_name(host: str) -> str:
     return f"_acme-challenge.{host}"  # RFC 8555, 8.4
+
+
+def _address_slot(wishes: Wishes, host: str) -> Slot:
+    addresses = () if host in wishes.machine_names else wishes.addresses
+    return Slot("A", host, [DnsRecord.of_address(host, x) for x in addresses], (), wishes.ttl_s)
 
 
 def _domain_slots(wishes: Wishes, domain: str) -> Iterator[Slot]:

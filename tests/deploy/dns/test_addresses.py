@@ -1,11 +1,18 @@
 """The addresses in DNS follow the machines. The seconds are those of a simulated clock."""
 
 import msgspec
+from msgspec.structs import replace
 
 from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.services.cluster.dns_report import Provider
-from penncloud.services.cluster.floating_address import ADDRESS_RECORD, FloatingAddress
+from penncloud.services.cluster.floating_address import (
+    ADDRESS_RECORD,
+    REPORT_RECORD,
+    FloatingAddress,
+    MachineReport,
+)
+from penncloud.store.coordinator.records import update_record
 from tests.deploy.dns.cloud import ALL, DOMAIN, HOST, CloudCase
 
 
@@ -93,6 +100,68 @@ class PublicAddressTests(_ConnectedCase):
     def give(self, machine, *addresses):
         self.apply(self.admin.set_addresses("ada", machine.name, addresses))
 
+    def float(self, **report):
+        for name, value in {
+            ADDRESS_RECORD: FloatingAddress("10.0.0.100", 24),
+            REPORT_RECORD + "machine-2": MachineReport("10.0.0.100/24", **report),
+        }.items():
+            self.finish(
+                update_record(self.directory, name, lambda _, x=value: msgspec.json.encode(x))
+            )
+
+    def remove_first(self):
+        self.cut_off(self.first)
+        self.directory.set(*self.directory.current.nodes[1:])
+
+    def test_addresses_as_people_copy_them(self):
+        self.give(self.third, " 10.9.9.9/24, [FD00::3]")
+        self.assertEqual(self.report().machines["machine-3"].addresses, ["10.9.9.9", "fd00::3"])
+
+    def test_public_address_stays_if_only_private_ones_are_left(self):
+        self.give(self.first, "1.2.3.4")
+        self.remove_first()
+        self.assertEqual(self.after(20), ["1.2.3.4"])
+        self.assertIn("dns address machine-2", self.warnings()["machine-2"])
+        self.give(self.first)
+        self.assertEqual(self.values(), ALL[1:])
+
+    def test_name_by_which_machines_reach_one_of_them_is_not_changed(self):
+        self.give(self.first, ALL[0])
+        first, *others = self.directory.current.nodes
+        self.directory.set(replace(first, host=HOST), *others)
+        self.wait(5)
+        self.delete(HOST, "A")
+        self.add(HOST, "A", ALL[0])
+        self.assertEqual(self.after(40), ALL[:1])
+        self.assertIn("--advertise", self.warnings()["notes"])
+        self.configure("cluster.acme_names=new.example.org", "smtp.hostname=new.example.org")
+        self.assertEqual((self.after(40), self.values("new.example.org")), (ALL[:1], ALL))
+
+    def test_floating_address_is_published_only_while_machines_can_have_it(self):
+        for report, expected in (
+            ({}, ALL),
+            ({"holds": True}, ["10.0.0.100"]),
+            ({}, ["10.0.0.100"]),
+            ({"defect": "keepalived is not installed"}, ALL),
+        ):
+            self.float(**report)
+            self.assertEqual(self.after(5), expected)
+
+    def test_own_addresses_of_machines_are_not_those_of_a_router(self):
+        self.give(self.third, ALL[2], "fd00::3")
+        self.float(holds=True)
+        self.assertEqual((self.after(5), self.values(HOST, "AAAA")), (["10.0.0.100"], []))
+
+    def test_address_of_the_router_outlasts_a_machine_and_changes_through_any(self):
+        self.float(holds=True)
+        self.give(self.first, "1.2.3.4")
+        self.remove_first()
+        self.assertEqual(self.after(20), ["1.2.3.4"])
+        self.give(self.second, "1.2.3.5")
+        self.assertEqual(
+            self.values() + self.values(DOMAIN, "TXT"), ["1.2.3.5", "v=spf1 mx ip4:1.2.3.5 -all"]
+        )
+
     def test_given_addresses_follow_their_machine(self):
         self.give(self.third, "10.9.9.9", "FD00:0::3")
         self.assertEqual((self.values()[2], self.values(HOST, "AAAA")), ("10.9.9.9", ["fd00::3"]))
@@ -105,8 +174,7 @@ class PublicAddressTests(_ConnectedCase):
         self.assertIn("dns address machine-2", self.warnings()["machine-2"])
 
     def test_floating_address_or_its_router_replaces_the_machines(self):
-        setting = msgspec.json.encode(FloatingAddress("10.0.0.100", 24))
-        self.finish(self.directory.write_record(ADDRESS_RECORD, setting, 0))
+        self.float(holds=True)
         self.assertEqual(self.after(5), ["10.0.0.100"])
         self.give(self.first, "1.2.3.4")
         self.cut_off(self.first)

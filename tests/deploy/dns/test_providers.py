@@ -2,6 +2,7 @@
 
 import io
 import json
+from pathlib import Path
 from unittest.mock import patch
 from urllib.parse import urlsplit
 
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 from twisted.internet import reactor
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.cli.running.dns import read_provider
 from penncloud.deploy.dns.lexicon import LexiconZones
 from penncloud.deploy.dns.lexicon_child import Request, answer
 from penncloud.deploy.dns.rfc2136 import Rfc2136Zones, parse_key
@@ -110,6 +112,14 @@ class KeyTests(SynchronousTestCase):
         self.assertEqual(
             (str(key.name), key.secret, str(key.algorithm)), ("k.", b"i\xbf\xff", "hmac-sha512.")
         )
+
+    def test_files_from_windows_and_from_word_processors(self):
+        path, key = Path(self.mktemp()), tsig_key()
+        for encoding in ("utf-16", "utf-8-sig", "cp1252"):
+            path.write_text(f"# Schlüssel\n{key}", encoding, newline="\r\n")
+            self.assertEqual(parse_key(read_provider("rfc2136", "", str(path)).key), parse_key(key))
+        with self.assertRaisesRegex(ConfigurationError, "curly quote"):
+            parse_key(key.replace('"', "”"))
 
     @settings(derandomize=True, deadline=None, database=None)
     @given(st.text(), st.text())

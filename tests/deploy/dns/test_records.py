@@ -68,6 +68,14 @@ class RecordTests(CloudCase):
         self.assertEqual([each for each in self.zones.records if HOST in each.key], [])
         self.assertEqual((self.values("new.example.org"), self.warnings()), (ALL, {}))
 
+    def test_name_that_the_pages_refuse_is_reported(self):
+        self.configure("cluster.acme_names=[]")
+        self.connect()
+        self.assertIn("host_names", self.warnings()["notes"])
+        self.configure(f"http.host_names={HOST}")
+        self.wait(10)
+        self.assertEqual(self.warnings(), {})
+
     def test_other_domains_are_kept_where_the_provider_has_them(self):
         self.configure("cluster.other_domains=example.net,example.com")
         self.connect()
