@@ -38,6 +38,7 @@ from penncloud.deploy.cloud_configuration import agreed_settings
 from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
 from penncloud.deploy.configuration import Setting, has_workers, write_configuration
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.network_calls import NetworkCalls
 from penncloud.deploy.topology import (
     Server,
     Topology,
@@ -274,6 +275,7 @@ class SupervisingAgent:
         self.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
         BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
+        NetworkCalls(environment, layout).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
         self._password = MachinePassword(environment, self._change_invitations)
         self._database = None

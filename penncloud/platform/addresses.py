@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 from penncloud.platform.errors import ConfigurationError
@@ -32,6 +34,17 @@ def is_public(address: str) -> bool:
         if found.is_site_local:
             return False
     return found.is_global and not found.is_multicast and not found.is_reserved
+
+
+def default_route_addresses() -> list[str]:
+    """Return the IPv4 and the IPv6 address from which this machine would reach the internet, if any."""
+    found = []
+    for family, anywhere in ((socket.AF_INET, "203.0.113.1"), (socket.AF_INET6, "2001:db8::1")):
+        # Connecting a UDP socket only chooses the route, and sends nothing.
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as unused:
+            unused.connect((anywhere, 9))
+            found.append(unused.getsockname()[0])
+    return found
 
 
 def internal_host(host: str, advertise: str) -> str:

@@ -190,6 +190,7 @@ class Smtp(Role, frozen=True, kw_only=True):
     delay_notice_hours: float = 4
     expire_hours: float = 96
     relay_port: int = 25
+    probe_domains: list[str] = msgspec.field(default_factory=lambda: ["gmail.com", "outlook.com"])
     smart_host: str = ""
     smart_host_user: str = ""
     smart_host_password: str = ""

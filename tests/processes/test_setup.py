@@ -65,6 +65,7 @@ class SetupTests(SynchronousTestCase):
         output = self.machine.call(self.run_setup)
         self.addCleanup(self.cluster.kill_all)
         self.assertIn("Certificate: ok", output)
+        self.assertIn("port 25 is not checked: example.org is not a domain on the internet", output)
         self.assertIn("The cloud is at https://cloud.example.org/", output)
         self.assertNotIn(PASSWORD, self.cluster.layout.configuration("http-1").read_text())
         data = f"--data {self.cluster.layout.root}"
@@ -90,6 +91,8 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("_domainkey.example.org", output)
         output = self.machine.call(self.run_mail_command, "dkim", "rotate")
         self.assertIn("is not in DNS yet", output)
+        doctor = self.machine.call(self.cluster.penncloud, "doctor").stdout.decode()
+        self.assertRegex(doctor, "warn +network of machine-1 +has no route to the internet")
         self.machine.call(self.cluster.stop)
         self.check_sample_users_are_refused()
         self.check_first_clients_after_a_restart_get_the_public_certificate()

@@ -18,6 +18,7 @@ from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import install
 from penncloud.cli.running._growth import show_growth
+from penncloud.cli.running._network import show_network
 from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,
@@ -222,6 +223,8 @@ class _Join:
             print_line(f"After a stop or a reboot, start it with: penncloud up --data {data}")
         async with open_cloud(self._environment, self._layout) as cloud:
             await show_growth(self._environment.reactor, cloud, self._layout, self._stop)
+        if not self._stop.called:
+            await show_network(self._environment, self._layout, with_pointers=True)
 
     async def _undo(self, cause: Exception) -> None:
         """Leave the cloud and empty the directory. If the machine cannot leave, keep the directory."""

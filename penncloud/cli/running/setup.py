@@ -24,6 +24,7 @@ from penncloud.cli._command import DONE, FAILED, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli._servers import smtp_section
 from penncloud.cli.data.mail import record_checker, records_as_text
+from penncloud.cli.running._network import show_network
 from penncloud.cli.running.install import has_systemd
 from penncloud.deploy.configuration import (
     current_value,
@@ -173,6 +174,7 @@ def run(arguments: argparse.Namespace) -> int:
         if name:
             cloud = Cloud(table, environment, read_cluster(layout))
             await _create_administrator(cloud.accounts, name, password)
+        await show_network(environment, layout)
         return await _check(table, environment, cluster_options)
 
     cluster_options = argparse.Namespace(

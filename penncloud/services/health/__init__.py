@@ -6,6 +6,7 @@ cluster_findings  judges the coordinators' view of servers, tablets and machines
 server_findings   judges the reports: clocks, versions, disks and certificates
 data_findings     judges jobs, migrations, the public certificate and the provider of logins
 mail_findings     checks the queue, the DNS records and rspamd
+network_findings  checks a machine's address, and whether its mail gets out
 checks            runs all these, each with its own pace
 latest            shares the result of a slow call
 status            the accepted warnings, and the sentence about the whole cloud

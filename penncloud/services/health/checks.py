@@ -35,6 +35,7 @@ from penncloud.services.health import (
     cluster_findings,
     data_findings,
     mail_findings,
+    network_findings,
     server_findings,
 )
 from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
@@ -54,6 +55,7 @@ MAX_CHECKED: Final = 200
 _DNS_TIMEOUT_S: Final = 15.0
 _VIEW_KEPT_S: Final = 0.5
 _REPORTS_KEPT_S: Final = 5.0
+_NETWORKS_KEPT_S: Final = 300.0
 # While a check runs again, its previous result counts for this much longer.
 _GRACE_S: Final = 5.0
 _HOUR_S: Final = 3600.0
@@ -110,6 +112,7 @@ class Checks:
         self._clock = clock = common.environment.reactor
         self._view = Latest(clock, self._read_view)
         self._reports = Latest(clock, self._read_reports)
+        self._networks = Latest(clock, self._read_networks)
         self.all: Sequence[Check] = (
             Check(SERVERS, "servers and copies", self._check_servers),
             Check("machines", "machines", self._check_machines),
@@ -123,6 +126,7 @@ class Checks:
             Check("queue", "the mail queue", self._check_queue, 5, _HOUR_S),
             Check("trust", "incoming mail", self._check_trust, _REPORTS_KEPT_S),
             Check("dns", "DNS records", self._check_dns, 60, _HOUR_S),
+            Check("network", "addresses and port 25", self._check_networks, 5, 6 * _HOUR_S),
             Check("rspamd", "rspamd", self._check_rspamd, 30, _HOUR_S / 2),
             Check("oidc", "the provider of logins", self._check_provider, 300, 6 * _HOUR_S),
         )
@@ -175,6 +179,11 @@ class Checks:
     async def _read_reports(self) -> tuple[Sequence[NodeInfo], Mapping[str, ServerReport]]:
         nodes = (await self.view()).nodes
         return nodes, {x.id: x for x in await read_reports(self._common.environment, nodes)}
+
+    async def _read_networks(self) -> Result:
+        return Result(
+            *await network_findings.ask_machines(self._common.environment, await self.view())
+        )
 
     def _explain(self, failed: Sequence[tuple[Check, BaseException | None]]) -> list[Finding]:
         """Return one finding for each cause, however many checks it has stopped."""
@@ -280,6 +289,10 @@ class Checks:
         findings = mail_findings.check_trust(list(answers.values()), self._now())
         is_known = findings or all(node.id in answers for node in nodes if node.role == "smtp")
         return Result(findings, () if is_known else [mail_findings.INCOMING])
+
+    async def _check_networks(self) -> Result:
+        await self.view()  # Its failure must not be kept for as long as a result.
+        return await self._networks.get(_NETWORKS_KEPT_S)
 
     async def _check_provider(self) -> Result:
         return Result(await data_findings.check_provider(self._common, self._http or Http()))

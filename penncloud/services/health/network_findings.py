@@ -1,0 +1,184 @@
+"""Whether a machine has a public address, and whether its mail gets out. Problems are only warnings."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from attrs import frozen
+
+from penncloud.platform.addresses import is_public
+from penncloud.platform.config import Smtp, parse_address
+from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.environment import Environment
+from penncloud.rpc.endpoints import can_connect
+from penncloud.rpc.errors import RpcError
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.findings import Finding
+from penncloud.services.cluster.agent_calls import (
+    CheckNetwork,
+    NetworkFindings,
+    call_agent,
+    live_agents,
+)
+from penncloud.services.formats.addresses import ascii_domain
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.machines import machine_of
+
+# A mail server on another port gets no mail from the internet, and is not checked.
+SMTP_PORT: Final = 25
+_CONNECT_TIMEOUT_S: Final = 5.0
+# Two lookups and a connection.
+_CALL_TIMEOUT_S: Final = 30.0
+# RFC 2606, RFC 6762, RFC 8375, and ICANN's domain for private use.
+_RESERVED_DOMAINS: Final = (
+    *(
+        ".example.com",
+        ".example.net",
+        ".example.org",
+        ".example",
+        ".invalid",
+        ".localhost",
+        ".test",
+    ),
+    *(".local", ".home.arpa", ".internal"),
+)
+_SMART_HOST: Final = "send through a provider: `penncloud settings --set smtp.smart_host=HOST:587`"
+
+
+def subject_of(machine: str) -> str:
+    return f"network of {machine}"
+
+
+async def ask_machines(
+    environment: Environment, view: ClusterView
+) -> tuple[list[Finding], set[str]]:
+    """Return the findings of all agents, and the subjects of the machines that tell nothing."""
+    machines = {machine_of(x) for x in view.nodes if x.role == "smtp" and x.port == SMTP_PORT}
+
+    async def ask(agent: NodeInfo) -> list[Finding]:
+        try:
+            answer = await call_agent(
+                environment, agent, CheckNetwork(), NetworkFindings, _CALL_TIMEOUT_S
+            )
+        except RpcError:
+            return []  # Other checks report a machine that is down.
+        return answer.findings
+
+    answers = await gather(ask(each) for each in live_agents(view) if machine_of(each) in machines)
+    findings = [each for answer in answers for each in answer]
+    return findings, set(map(subject_of, machines)) - {each.subject for each in findings}
+
+
+@frozen
+class NetworkCheck:
+    """The checks of the machine on which they run. `addresses` are those on which its mail server listens."""
+
+    _reactor: Any
+    _dns: DnsClient
+    _machine: str
+    _addresses: Sequence[str]
+    _domain: str
+    _smtp: Smtp
+
+    async def run(self) -> list[Finding]:
+        return list(await both(self._check_address(), self._check_sending()))
+
+    async def check_pointers(self) -> list[Finding]:
+        """Check the PTR records of a new machine. `RecordChecker` does so once it is in DNS."""
+        findings, name = [], self._hostname
+        for address in () if self._smtp.smart_host else filter(is_public, self._addresses):
+            advice = f"set it to {name} with whoever gave you the address, or {_SMART_HOST}"
+            try:
+                found = await self._dns.names(address)
+                text = f"the PTR record of {address} is {', '.join(found) or 'missing'}"
+            except LookupFailed:
+                found, text = [], f"the PTR record of {address} cannot be looked up"
+            findings.append(self._finding("ptr", text, "" if name in found else advice))
+        return findings
+
+    @property
+    def _hostname(self) -> str:
+        return ascii_domain((self._smtp.hostname or self._domain).removesuffix(".")).lower()
+
+    def _finding(self, key: str, text: str, advice: str = "") -> Finding:
+        return Finding("warn" if advice else "ok", subject_of(self._machine), text, advice, key)
+
+    async def _check_address(self) -> Finding:
+        if public := ", ".join(filter(is_public, self._addresses)):
+            return self._finding("address", f"has the public address {public}")
+        if not self._addresses:
+            advice = "give the machine an address and a default route"
+            return self._finding("address", "has no route to the internet", advice)
+        text, name = f"has the private address {', '.join(self._addresses)}", self._hostname
+        ipv4, ipv6 = await self._look_up(name)
+        if router := ", ".join(filter(is_public, ipv4 + ipv6)):
+            text += f"; {name} leads to {router}, which has to forward the ports"
+            return self._finding("address", text)
+        advice = (
+            f"forward the cloud's ports from a public address, and publish that for {name}: by hand, or with"
+            f" `penncloud dns address {self._machine} ADDRESS`. A cloud for one network needs neither"
+        )
+        return self._finding("address", f"{text}, which the internet cannot reach", advice)
+
+    async def _check_sending(self) -> Finding:
+        smtp = self._smtp
+        if smtp.smart_host:
+            return await self._check_smart_host()
+        port = f"port {smtp.relay_port}"
+        if reason := self._reason_not_to_probe():
+            return self._finding("sending", f"outgoing {port} is not checked: {reason}")
+        found = await gather(self._mail_servers(each) for each in smtp.probe_domains)
+        servers = [each for addresses in found for each in addresses]
+        domains = " or ".join(smtp.probe_domains)
+        if not servers:
+            text = f"outgoing {port} cannot be checked: DNS gives no mail server of {domains}"
+            advice = "check the name servers, or `resolver` and `probe_domains` in [smtp]"
+            return self._finding("sending", text, advice)
+        if any(await gather(self._can_connect(each, smtp.relay_port) for each in servers)):
+            return self._finding("sending", f"{port} leads out")
+        text = f"{port} does not lead out, so mail to others waits: no server of {domains} answers"
+        advice = (
+            f"open the port in your firewall, ask your hosting company to open it, or {_SMART_HOST}"
+        )
+        return self._finding("sending", text, advice)
+
+    def _reason_not_to_probe(self) -> str:
+        if not self._smtp.probe_domains:
+            return "probe_domains in [smtp] is empty"
+        # A trial contacts nobody whom its administrator has not named.
+        domain = self._domain.lower().removesuffix(".")
+        is_trial = "." not in domain or f".{domain}".endswith(_RESERVED_DOMAINS)
+        if is_trial and self._smtp.probe_domains == Smtp().probe_domains:
+            return (
+                f"{domain} is not a domain on the internet, and probe_domains in [smtp] is not set"
+            )
+        return ""
+
+    async def _check_smart_host(self) -> Finding:
+        server = self._smtp.smart_host
+        if await self._can_connect(*parse_address(server)):
+            return self._finding("sending", f"reaches {server}, which sends its mail")
+        advice = "correct `smart_host` in [smtp], or open its port in your firewall"
+        return self._finding("sending", f"does not reach {server}, so mail to others waits", advice)
+
+    async def _can_connect(self, host: str, port: int) -> bool:
+        return await can_connect(self._reactor, host, port, _CONNECT_TIMEOUT_S)
+
+    async def _mail_servers(self, domain: str) -> list[str]:
+        """Return an IPv4 and an IPv6 address of the preferred server, as far as it has them."""
+        try:
+            hosts = [host for _, host in await self._dns.mail_servers(domain)]
+        except LookupFailed:
+            return []
+        ipv4, ipv6 = await self._look_up(hosts[0] if hosts else domain)  # RFC 5321, 5.1
+        return ipv4[:1] + ipv6[:1]
+
+    async def _look_up(self, name: str) -> tuple[list[str], list[str]]:
+        async def texts(lookup: Any) -> list[str]:
+            with suppress(LookupFailed):
+                return [str(each) for each in await lookup(name)]
+            return []
+
+        return await both(texts(self._dns.ipv4_addresses), texts(self._dns.ipv6_addresses))
