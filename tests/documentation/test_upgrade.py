@@ -35,7 +35,7 @@ class UpgradeTests(SynchronousTestCase):
         return {word for call in calls if "restart" in call for word in call if ".service" in word}
 
     def test_command_restarts_every_role_of_the_machine(self):
-        text = _DOCUMENT.read_text().partition("\n## A cluster\n")[2].partition("\n## ")[0]
+        text = _DOCUMENT.read_text().partition("\n## By hand\n")[2].partition("\n## ")[0]
         (command,) = {
             each for each, _ in commands(text) if "install" in each and "--config" in each
         }

@@ -114,7 +114,7 @@ def imap_command(given):
                 arguments.space()
                 (fetch.parse_items(arguments) if name == "FETCH" else arguments.flags())
             case "SEARCH":
-                search.parse_search(arguments, SelectedFolder(None, "", False, 0, 0, 0, None))
+                search.parse_search(arguments, SelectedFolder(None, "", None, 0, 0, 0, 0, None))
             case "SORT":
                 sorting.parse_order(arguments)
             case "LIST" | "LSUB" as name:
