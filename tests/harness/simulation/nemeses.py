@@ -210,6 +210,11 @@ def slow_disks(rng: random.Random, victims: Victims, at_s: float) -> Fault:
     return SlowDisk(at_s, _duration(rng), victims.any_with_disk(rng), rng.choice((10, 100, 1000)))
 
 
+def slow_learners(rng: random.Random, victims: Victims, at_s: float) -> Fault:
+    """Make a disk so slow that its replicas stay a few entries behind while they catch up."""
+    return SlowDisk(at_s, 8.0, rng.choice(victims.storages), rng.choice((100, 300)))
+
+
 def failing_syncs(rng: random.Random, victims: Victims, at_s: float) -> Fault:
     return FailSync(at_s, _duration(rng), victims.any_with_disk(rng))
 

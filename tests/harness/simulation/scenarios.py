@@ -165,6 +165,12 @@ _SCENARIOS: Final[tuple[Scenario, ...]] = (
         _REPLICATION_FAULTS,
     ),
     ClusterScenario(
+        "joins",
+        "one coordinator, three storage servers; replicas with slow disks catch up and join",
+        (Registers, Counters),
+        (nemeses.storage_pauses, nemeses.slow_learners) * 4,
+    ),
+    ClusterScenario(
         "moves",
         "three coordinators, five storage servers; the same faults, coordinator failures, drains, splits",
         (Registers, Counters, Bank, Appends, Logs, Watched, Drains),

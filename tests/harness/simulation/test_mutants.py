@@ -53,7 +53,7 @@ DETECTED: Final = (
     ("own-sync", "replicas", ""),
     ("seal", "replicas", ""),
     ("joint", "replicas", "I1"),
-    ("joint-at-committed", "replicas", "I1"),
+    ("joint-at-committed", "joins", "I1"),
     ("stamps-change", "caches", "linearizable"),
     ("stamps-need-leases", "stale-caches", "linearizable"),
     ("lease", "stale-reads", "linearizable"),

@@ -112,6 +112,9 @@ class SeedTests(SimulationCase):
         self.assertGreater(takeovers, 3)
         self.assertGreater(rejoins, 3)
 
+    def test_joins(self) -> None:
+        self.assert_no_violations("joins", (2, 4, 6))
+
     def test_moves(self) -> None:
         self.assert_no_violations("moves", range(1, 3))
 
