@@ -145,20 +145,23 @@ class Keeper:
         )
 
     async def _audit(self, changes: Sequence[Change]) -> None:
-        texts = [
-            " ".join([each.id, *(f"-{x}" for x in each.remove), *(f"+{x}" for x in each.add)])
-            for each in changes
-        ]
+        texts = [_describe(each) for each in changes]
         for text in texts:
             self.log.info("DNS: {change}", change=text)
-        with suppress(
-            PennCloudError, DeferredTimeout
-        ):  # Addresses must move without the store, too.
+        # Addresses must move without the store, too.
+        with suppress(PennCloudError, DeferredTimeout):
             for text in texts:
                 entry = self._machine.audit.record(
                     f"{self._machine.name} (agent)", "change DNS", text
                 )
                 await Deferred.fromCoroutine(entry).addTimeout(_AUDIT_TIMEOUT_S, self._clock)
+
+
+def _describe(change: Change) -> str:
+    """Return what is needed to undo a change. A DKIM key is long, and its name tells it."""
+    shown = [*(f"-{each}" for each in change.remove), *(f"+{each}" for each in change.add)]
+    is_key = change.id.startswith("DKIM:")
+    return " ".join([change.id, *(each.partition(";")[0] if is_key else each for each in shown)])
 
 
 def _with_addresses(old: DnsReport, addresses: DnsReport) -> DnsReport:

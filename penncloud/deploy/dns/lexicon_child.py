@@ -125,7 +125,7 @@ class _Cloudflare(_Zone):
 
 
 class _SetZone(_Zone, ABC):
-    """A zone in which one request replaces the record sets of a name.
+    """A zone in which whole record sets are replaced.
 
     The library's own changes take several requests, keep old TTLs, and hide errors.
     """
@@ -143,9 +143,9 @@ class _SetZone(_Zone, ABC):
             sets.append(self.new_set(f"{change.name}.", kind, [*kept, *added], change.ttl_s))
         self.replace(sets)
 
-    @abstractmethod
     def original(self, item: dict[str, Any]) -> str:
         """Return the value of an item as the API has it."""
+        return f'"{item["content"]}"' if item["type"] == "TXT" else str(item["content"])
 
     @abstractmethod
     def new_set(self, name: str, kind: str, values: list[str], ttl_s: int) -> dict[str, Any]: ...
@@ -154,10 +154,24 @@ class _SetZone(_Zone, ABC):
     def replace(self, sets: Sequence[dict[str, Any]]) -> None: ...
 
 
-class _Route53(_SetZone):
-    def original(self, item: dict[str, Any]) -> str:
-        return f'"{item["content"]}"' if item["type"] == "TXT" else str(item["content"])
+class _Gandi(_SetZone):
+    """The library would write the other texts of a name without their outer quotes."""
 
+    def new_set(self, name: str, kind: str, values: list[str], ttl_s: int) -> dict[str, Any]:
+        relative = name.removesuffix(f"{self.name}.").removesuffix(".") or "@"
+        exists = any((f"{each.name}.", each.type) == (name, kind) for each in self.items)
+        return {
+            "action": "DELETE" if not values else "PUT" if exists else "POST",
+            "url": f"/domains/{self.name}/records/{relative}/{kind}",
+            "data": {"rrset_values": values, "rrset_ttl": ttl_s} if values else None,
+        }
+
+    def replace(self, sets: Sequence[dict[str, Any]]) -> None:
+        for each in sets:
+            self.api._request(**each)
+
+
+class _Route53(_SetZone):
     def new_set(self, name: str, kind: str, values: list[str], ttl_s: int) -> dict[str, Any]:
         records = [{"Value": each} for each in values]
         new = {"Name": name, "Type": kind, "TTL": ttl_s, "ResourceRecords": records}
@@ -216,7 +230,7 @@ _ZONES: Final[dict[str, tuple[type[_Zone], str]]] = {
     "cloudflare": (_Cloudflare, "cloudflare"),
     "google": (_Google, "googleclouddns"),
     "hetzner": (_Zone, "hetzner"),
-    "gandi": (_Zone, "gandi"),
+    "gandi": (_Gandi, "gandi"),
 }
 
 
@@ -227,7 +241,7 @@ def answer(request: Request) -> Answer:
         zone = _open(request, request.zone)
         zone.read()
         records = [
-            (x, item["ttl"] or 0) for x, item in zone.items.items() if x.name in request.names
+            (x, item.get("ttl") or 0) for x, item in zone.items.items() if x.name in request.names
         ]
         return Answer(records=records, refused=_apply(request, zone))
     except Exception as error:  # noqa: BLE001 - the library raises plain Exception

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.deploy.dns.wanted import Slot, Wishes
-from penncloud.deploy.dns.zones import DELEGATION, Change, Listing
+from penncloud.deploy.dns.zones import ALIAS, DELEGATION, Change, Listing
 from penncloud.platform.dns_record import ADDRESS_TYPES, DnsRecord
 from penncloud.services.cluster.dns_report import Entry, EntryState
 
@@ -228,7 +228,7 @@ def _competes(slot: Slot, record: DnsRecord, owned: Collection[str]) -> bool:
     if slot.kind == "CNAME" or record.type in ("CNAME", DELEGATION):
         return True
     if slot.kind == "A":
-        return record.type in ADDRESS_TYPES
+        return record.type in (*ADDRESS_TYPES, ALIAS)
     if slot.kind == "ACME":  # Other programs may get certificates for the same name.
         return record.key in owned or record in slot.records
     prefix = _PREFIXES.get(slot.kind, "")

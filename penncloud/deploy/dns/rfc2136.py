@@ -61,13 +61,20 @@ def parse_key(text: str) -> dns.tsig.Key:
         ) from None
 
 
+def _parse_server(text: str) -> tuple[str, int]:
+    """The port is optional. BIND writes `#` before it, Knot `@`, and nsupdate a space."""
+    if text.count(":") == 1 or "]:" in text or "/" in text:
+        return parse_address(text)
+    host, *port = re.split(r"[#@ ]+", text, maxsplit=1)
+    return parse_address(f"{host}:{port[0] if port else 53}")
+
+
 class Rfc2136Zones:
     """See `Zones`. Raises ConfigurationError."""
 
     def __init__(self, reactor: Any, server: str, key: str) -> None:
-        has_port = server.count(":") == 1 or "]:" in server
-        self._server = server if has_port else address_text(server.strip("[]"), 53)
-        self._address = parse_address(self._server)
+        self._address = _parse_server(server)
+        self._server = address_text(*self._address)
         self._reactor = reactor
         self._key = parse_key(key)
 

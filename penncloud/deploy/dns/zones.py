@@ -10,7 +10,9 @@ import msgspec
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.platform.errors import PennCloudError
 
-TYPES: Final = ("A", "AAAA", "CNAME", "MX", "SRV", "TXT")
+# Some providers answer with the addresses of another name for such a record.
+ALIAS: Final = "ALIAS"
+TYPES: Final = ("A", "AAAA", ALIAS, "CNAME", "MX", "SRV", "TXT")
 # The type of a record which says that a name belongs to another name server.
 DELEGATION: Final = "NS"
 

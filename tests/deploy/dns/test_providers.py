@@ -1,5 +1,6 @@
 """The providers, with real servers where there are any."""
 
+import base64
 import io
 import json
 from pathlib import Path
@@ -7,6 +8,8 @@ from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import requests
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -85,6 +88,23 @@ class RealServerTests(TestCase):
         self.assertEqual(server.lookup(KEY.name, "TXT"), [KEY.zone_value])
         await self.check_failures(server, "wrong")
 
+    async def test_alias_of_powerdns_is_listed(self):
+        zones, alias = (
+            zones_of(PowerDns(self).provider),
+            DnsRecord(ZONE, "ALIAS", "web.other.test."),
+        )
+        await zones.apply(ZONE, [change([alias])])
+        self.assertEqual(await zones.read(ZONE, [ZONE]), {alias: 300})
+
+    async def test_server_as_other_programs_write_it(self):
+        server = Bind(self)
+        for text in (f"127.0.0.1{each}{server.port}" for each in "#@ "):
+            self.assertEqual(
+                await zones_of(replace(server.provider, server=text)).find_zone(ZONE), ZONE
+            )
+        with self.assertRaisesRegex(ConfigurationError, "^'tcp://127.0.0.1:1' is not"):
+            zones_of(replace(server.provider, server="tcp://127.0.0.1:1"))
+
     async def test_route53(self):
         await self.check_changes(Route53(self))
 
@@ -139,27 +159,92 @@ class KeyTests(SynchronousTestCase):
             self.assertRaises(ConfigurationError, LexiconZones, None, provider)
 
 
-class CloudflareTests(SynchronousTestCase):
-    """The library has a fixed address, so its transport is replaced."""
+class _MadeUpCase(SynchronousTestCase):
+    """The library has fixed addresses, so its transport is replaced. `sent` has the changes."""
 
-    def ask(self, listed=(), status=200, **fields):
+    def call(self, request, body_for, status=200):
         self.sent = []
 
         def send(_, request, **__):
             path = urlsplit(request.url).path
-            if request.method != "GET":
+            if request.method != "GET" and not path.endswith("/token"):
                 self.sent.append(
                     (request.method, path.rpartition("/")[2], json.loads(request.body))
                 )
-            result = [{"name": ZONE, "id": "z"}] if path.endswith("/zones") else listed
             response = requests.Response()
             response.status_code, response.headers["Retry-After"] = status, "120"
-            body = {"success": True, "result": result, "result_info": {"page": 1, "total_pages": 1}}
-            response.raw = io.BytesIO(json.dumps(body).encode())
+            response.raw = io.BytesIO(json.dumps(body_for(path)).encode())
             return response
 
         with patch("requests.Session.send", send):
-            return answer(Request("cloudflare", {"auth_token": "t0ken"}, zone=ZONE, **fields))
+            return answer(request)
+
+
+class UnrelatedTextTests(_MadeUpCase):
+    """SPF is added beside a text that consists of several strings."""
+
+    def add_spf(self, provider, body_for, **options):
+        request = Request(provider, options, zone=ZONE, names=[ZONE], changes=[change([SPF])])
+        found = self.call(request, body_for)
+        self.assertEqual((found.error, found.refused, found.records), ("", {}, [(UNRELATED, 300)]))
+        [(_, _, body)] = self.sent
+        return body
+
+    def test_gandi(self):
+        found = {
+            "rrset_name": "@",
+            "rrset_type": "TXT",
+            "rrset_ttl": 300,
+            "rrset_values": [UNRELATED.zone_value],
+        }
+        body = self.add_spf(
+            "gandi",
+            lambda path: [found] if path.endswith("/records") else found,
+            auth_token="t0ken",
+            api_protocol="rest",
+        )
+        self.assertEqual(body["rrset_values"], [UNRELATED.zone_value, SPF.zone_value])
+
+    def test_hetzner(self):
+        found = {
+            "name": "@",
+            "type": "TXT",
+            "ttl": 300,
+            "records": [{"value": UNRELATED.zone_value}],
+        }
+        answers = {
+            "zone": {"id": 1},
+            "rrsets": [found],
+            "meta": {"pagination": {"page": 1, "last_page": 1}},
+            "action": {"status": "success"},
+        }
+        body = self.add_spf("hetzner", lambda _: answers, auth_token="t0ken")
+        self.assertEqual(body, {"ttl": 300, "records": [{"value": SPF.zone_value}]})
+
+    def test_google(self):
+        key = rsa.generate_private_key(65537, 1024).private_bytes(
+            Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
+        )
+        account = json.dumps({"client_email": "a", "project_id": "p", "private_key": key.decode()})
+        found = {"name": f"{ZONE}.", "type": "TXT", "ttl": 300, "rrdatas": [UNRELATED.zone_value]}
+        answers = {
+            "access_token": "t0ken",
+            "managedZones": [{"id": 1, "dnsName": f"{ZONE}."}],
+            "rrsets": [found],
+        }
+        info = f"base64::{base64.b64encode(account.encode()).decode()}"
+        body = self.add_spf("google", lambda _: answers, auth_service_account_info=info)
+        self.assertEqual(body["additions"][0]["rrdatas"], [UNRELATED.zone_value, SPF.zone_value])
+
+
+class CloudflareTests(_MadeUpCase):
+    def ask(self, listed=(), status=200, **fields):
+        def body_for(path):
+            result = [{"name": ZONE, "id": "z"}] if path.endswith("/zones") else listed
+            return {"success": True, "result": result, "result_info": {"page": 1, "total_pages": 1}}
+
+        request = Request("cloudflare", {"auth_token": "t0ken"}, zone=ZONE, **fields)
+        return self.call(request, body_for, status)
 
     def test_records_without_priorities_are_recognized(self):
         contents = {

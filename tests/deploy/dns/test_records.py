@@ -185,7 +185,12 @@ class ConsentTests(CloudCase):
         self.assertEqual(self.values(DOMAIN, "TXT"), [FOREIGN_SPF])
 
     def test_website_stays_and_gets_no_mail(self):
-        for kind, value in (("A", "192.0.2.80"), ("AAAA", "2001:db8::80"), ("CNAME", "web.test.")):
+        for kind, value in (
+            ("A", "192.0.2.80"),
+            ("AAAA", "2001:db8::80"),
+            ("ALIAS", "web.test."),
+            ("CNAME", "web.test."),
+        ):
             self.zones.records = {}
             self.add(HOST, kind, value)
             self.connect()
