@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from penncloud.store.client.table_directory import TableDirectory
 
 _CHECK_TIMEOUT_S: Final = 5.0
+# The first connection to a database creates the tables, and waits for the disk for each of them.
+_SLOW_DATABASE_S: Final = 60.0
 _SCHEMES: Final = ("postgresql://", "postgres://")
 
 
@@ -70,7 +72,7 @@ async def check_store(environment: Environment, cluster: Cluster) -> None:
     table.start()
     try:
         if cluster.store.url:
-            await table.get(b"servers", b"-", deadline_s=_CHECK_TIMEOUT_S)
+            await _check_database(environment, table)
         if cluster.store.blobs:
             unused = await table.get(BLOB_ROWS + b"-", BLOB_COLUMN, deadline_s=_CHECK_TIMEOUT_S)
             if unused is not None:
@@ -79,6 +81,18 @@ async def check_store(environment: Environment, cluster: Cluster) -> None:
         raise ConfigurationError(f"[store]: {error}") from error
     finally:
         await maybeDeferred(table.stop)
+
+
+async def _check_database(environment: Environment, table: StoreTable) -> None:
+    """Give up soon if the database refuses, but wait for one that is slow. Raises as `Table.get`."""
+    deadline = environment.reactor.seconds() + _CHECK_TIMEOUT_S
+    try:
+        await table.get(b"servers", b"-", deadline_s=_CHECK_TIMEOUT_S)
+    except Unavailable:
+        # After refusals, a request ends before its deadline.
+        if environment.reactor.seconds() < deadline:
+            raise
+        await table.get(b"servers", b"-", deadline_s=_SLOW_DATABASE_S)
 
 
 async def take_snapshot(environment: Environment, cluster: Cluster, table: StoreTable) -> Snapshot:
