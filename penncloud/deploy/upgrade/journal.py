@@ -23,6 +23,7 @@ class Switch(msgspec.Struct, frozen=True):
 
     servers: `conditions.start_of` each running server, by id.
     settings: the files in `etc`, to which the new release may add keys that the old one refuses.
+    had_backup_key: the store had the key of automatic backups, where only 0.4 keeps it.
     """
 
     runner: Runner
@@ -33,6 +34,7 @@ class Switch(msgspec.Struct, frozen=True):
     data_version: int
     backup: str
     settings: dict[str, bytes]
+    had_backup_key: bool = False
     has_failed: bool = False
 
 

@@ -112,6 +112,7 @@ class Upgrade:
                     data_version=(await self._common.migrations.version()).begun,
                     backup=backup,
                     settings=read_settings(observer.layout),
+                    had_backup_key=await self._has_backup_key(),
                 )
                 return await self._switch(switch)
 
@@ -173,6 +174,10 @@ class Upgrade:
         self._report(f"Warning: {problem}." if problem else f"The latest backup is {backup}.")
         return backup
 
+    async def _has_backup_key(self) -> bool:
+        plan, _ = await BackupPlans(self._common).read()
+        return plan is not None and plan.has_key
+
     # -- the switch ------------------------------------------------------------------------------
 
     async def _switch(self, switch: Switch) -> Path:
@@ -213,6 +218,12 @@ class Upgrade:
             self._report(f"{name} does not start: {problem}")
             return f"{name} does not start either, perhaps because data is converted. {remedy}"
         self._journal.remove()
+        with suppress(Unavailable):
+            if switch.had_backup_key and not await self._has_backup_key():
+                self._report(
+                    f"Warning: {name} makes no automatic backups, because their key has moved. Run"
+                    " `penncloud backup-plan remove`, and set the plan again with its key."
+                )
         return f"{switch.machine} runs {name} again. No data was converted."
 
     async def _start(self, switch: Switch, installation: Path) -> str:

@@ -22,9 +22,13 @@ from penncloud.deploy.upgrade.runners import Detached
 from penncloud.deploy.upgrade.sources import parse_source
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.plans import BackupPlans
-from penncloud.services.backups.plan.state import Made
+from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES
+from penncloud.services.backups.plan.rows import PLAN
+from penncloud.services.backups.plan.state import Made, StoredPlan
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.common import Common
 from tests.deploy.upgrade.test_sources import make_wheel, write
 from tests.harness.environment import environment
@@ -259,6 +263,18 @@ class FailureTests(UpgradeCase):
         self.assertEqual((self.layout.etc / "cloud.json").read_text(), "old")
         self.assertFalse((self.first / "bin/penncloud").is_symlink())
         self.assertIn("failed", self.audit()[0])
+
+    def test_going_back_warns_if_the_key_of_backups_has_moved(self):
+        row, plan = BACKUPS_ROW.open(self.common.table), Plan(target="/backup")
+
+        async def move_key():
+            await row.put(PLAN, StoredPlan(plan, bytes(FINGERPRINT_BYTES)))
+            await self.machine.fail()
+
+        self.successResultOf(row.put(PLAN, StoredPlan(plan, b"the key")))
+        self.machine.effects["up 0.5"] = move_key
+        self.fails("runs 0.4 again")
+        self.assertIn("set the plan again", self.lines[-1])
 
     def test_it_goes_back_if_the_release_dies_after_its_start(self):
         async def die_soon():
