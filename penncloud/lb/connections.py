@@ -90,6 +90,7 @@ class FrontendConnection(Protocol):
         self._has_producer = False
         self._is_promised = False
         self._idle_since_s = 0.0
+        self._close_reason = ""
         self.is_open = True
         self.lost: Deferred[None] = Deferred()
 
@@ -147,8 +148,9 @@ class FrontendConnection(Protocol):
                 self._has_producer = False
                 self.transport.unregisterProducer()
 
-    def close(self) -> None:
+    def close(self, reason: str = "the response is invalid") -> None:
         if self.is_open:
+            self._close_reason = reason
             self.is_open = False
             self.transport.abortConnection()
 
@@ -174,7 +176,7 @@ class FrontendConnection(Protocol):
             ends_here = exchange.remaining_bytes is None and exchange.decoder is None
             exchange.response.is_whole.callback(ends_here and was_open)
         elif exchange is not None:
-            text = reason.getErrorMessage() if was_open else "the response is invalid"
+            text = reason.getErrorMessage() if was_open else self._close_reason
             exchange.responding.errback(ConnectionEnded(text))
         self.lost.callback(None)
 
@@ -255,6 +257,7 @@ class FrontendConnections:
         self._environment = environment
         # By frontend, in the order in which they became idle.
         self._idle: dict[tuple[object, ...], list[FrontendConnection]] = {}
+        self._machines: dict[FrontendConnection, str] = {}
         self._is_closed = False
 
     async def connect(self, frontend: NodeInfo, *, can_repeat: bool) -> FrontendConnection:
@@ -274,8 +277,14 @@ class FrontendConnections:
         factory.noisy = False
         connecting: Deferred[Any] = self._endpoint(frontend).connect(factory)
         connection: FrontendConnection = await cancellable(connecting)
+        self._machines[connection] = frontend.machine
         connection.lost.addCallback(lambda _: self._forget(key, connection))
         return connection
+
+    def disconnect(self, machine: str) -> None:
+        """Close all connections to a machine. Their requests fail."""
+        for connection in [each for each, name in self._machines.items() if name == machine]:
+            connection.close("its machine is down")
 
     async def close(self) -> None:
         """Close the idle connections, and the others when they become idle."""
@@ -295,6 +304,7 @@ class FrontendConnections:
             idle.pop(0).close()
 
     def _forget(self, key: tuple[object, ...], connection: FrontendConnection) -> None:
+        del self._machines[connection]
         idle = self._idle.get(key, [])
         if connection in idle:
             idle.remove(connection)

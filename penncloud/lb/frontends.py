@@ -18,8 +18,8 @@ from penncloud.store.client.directory import NodeInfo
 class Frontends(ServerRotation):
     """Chooses a frontend for each client. `clock` has IReactorTime."""
 
-    def __init__(self, clock: Any) -> None:
-        super().__init__(clock, "http")
+    def __init__(self, clock: Any, machine: str = "") -> None:
+        super().__init__(clock, "http", machine)
 
     def unavailable_reason(self) -> str:
         """Return a sentence that says why there is no frontend for new clients."""

@@ -1,7 +1,7 @@
 """TCP forwarding of mail programs to the servers for IMAP and mail submission.
 
-Each connection goes to the next server in turn, and stays there. When a server dies, its connections are
-closed: mail programs connect again, and get another server.
+Each connection goes to the next server in turn, preferably of this machine, and stays there. When a server
+dies, its connections are closed: mail programs connect again, and get another server.
 
 TLS ends at the mail servers, so the balancer cannot read what it forwards. It has no timeout for idle
 connections, because programs wait for new mail in them (IMAP IDLE). The mail servers close those that are
@@ -30,7 +30,7 @@ from twisted.protocols.policies import ProtocolWrapper
 from twisted.python.failure import Failure
 from zope.interface import implementer
 
-from penncloud.lb.rotation import ServerRotation, endpoint_of
+from penncloud.lb.rotation import MAX_OWN_CONNECTIONS, ServerRotation, endpoint_of
 from penncloud.platform.config import Lb
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
@@ -68,7 +68,8 @@ class MailBalancer:
         self._host = role.host
         self._ports = {service: getattr(role, f"{service}_port") for service in _ROLES}
         self._rotations = {
-            name: ServerRotation(environment.reactor, name) for name in set(_ROLES.values())
+            name: ServerRotation(environment.reactor, name, machine)
+            for name in set(_ROLES.values())
         }
         self.listening: list[IListeningPort] = []
         self._clients: set[_Client] = set()
@@ -102,6 +103,12 @@ class MailBalancer:
         for rotation in self._rotations.values():
             rotation.update([node for node in nodes if node.proxy_port])
 
+    def disconnect(self, machine: str) -> None:
+        """Close the connections that the servers of a machine have."""
+        for client in list(self._clients):
+            if client.machine == machine:
+                client.transport.abortConnection()
+
     def add(self, client: _Client) -> None:
         self._clients.add(client)
         surplus = self.connections.add(client, client.transport.getPeer().host)
@@ -120,8 +127,9 @@ class MailBalancer:
             (source.host, source.port), (destination.host, destination.port), service
         )
         failed: list[str] = []
-        while node := rotation.next([*failed, *rotation.backing_off()]) or rotation.next(failed):
+        while node := self._choose(rotation, failed):
             if factory := self._local_factory(node, service):
+                client.machine = node.machine
                 return cast(Protocol | None, factory.buildProtocol(source))
             endpoint = endpoint_of(self.environment, self._machine, node, node.proxy_port)
             try:
@@ -133,11 +141,17 @@ class MailBalancer:
                 rotation.record_failure(node)
                 failed.append(node.id)
                 continue
+            client.machine = node.machine
             rotation.record_success(node)
             server.transport.write(header.encode(node.proxy_token))
             return server
         self._rejections.warn(source.host, f"no server for {service} is available")
         return None
+
+    def _choose(self, rotation: ServerRotation, failed: Sequence[str]) -> NodeInfo | None:
+        if len(self._clients) <= MAX_OWN_CONNECTIONS and (own := rotation.next_own(failed)):
+            return own
+        return rotation.next([*failed, *rotation.backing_off()]) or rotation.next(failed)
 
     def _local_factory(self, node: NodeInfo, service: str) -> IProtocolFactory | None:
         servers = self.environment.local_servers
@@ -191,6 +205,7 @@ class _Client(_Side):
         super().__init__(balancer.environment.reactor)
         self._balancer = balancer
         self._service = service
+        self.machine = ""  # of its server
         self._server: _Server | None = None
         self._local: Any = None  # in place of `_server`
         self._connecting: Deferred[None] | None = None

@@ -12,6 +12,7 @@ from penncloud.lb.certificate import CertificateClient
 from penncloud.lb.connections import FrontendConnections
 from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import TrustedProxies
+from penncloud.lb.machines import LostMachines
 from penncloud.lb.mail import MailBalancer
 from penncloud.lb.proxy import Proxy
 from penncloud.lb.proxy_site import ProxySite
@@ -50,7 +51,8 @@ class LbNode:
         self._cluster = cluster
         self._role = role
         self._directory = directory
-        self._frontends = Frontends(environment.reactor)
+        self._frontends = Frontends(environment.reactor, cluster.machine)
+        self._lost_machines = LostMachines(environment.reactor, cluster.machine, self._give_up)
         self._mail = MailBalancer(environment, role, registry, cluster.machine)
         self._connections = ConnectionTable[ClientChannel](
             min(environment.max_clients // (2 if self._mail.is_enabled else 1), MAX_CONNECTIONS)
@@ -64,6 +66,7 @@ class LbNode:
                 self._frontends,
                 TrustedProxies(role.trusted_proxies),
                 FrontendConnections(environment, cluster.machine),
+                self._connections,
             )
             self._site = ProxySite(proxy, self._connections)
         else:
@@ -138,8 +141,19 @@ class LbNode:
     def _update(self, nodes: Sequence[NodeInfo]) -> None:
         self._frontends.update(nodes)
         self._mail.update(nodes)
+        self._lost_machines.update(nodes)
         if isinstance(self._site, ProxySite):
             self._site.proxy.close_stale_websockets()
+
+    def _give_up(self, machine: str) -> None:
+        """Close the connections that would wait for a lost machine. Their clients connect again."""
+        self._mail.disconnect(machine)
+        if not isinstance(self._site, ProxySite):
+            return
+        if machine == self._cluster.machine:
+            self._site.proxy.close_websockets()  # The console still has to show the problem.
+        else:
+            self._site.proxy.connections.disconnect(machine)
 
     def _https_address(self) -> NodeInfo:
         role, pid = self._role, self._environment.pid
@@ -153,6 +167,7 @@ class LbNode:
         if self._subscription is not None:
             self._subscription.stop()
         await self._floating_ports.stop()
+        self._lost_machines.stop()
         for listening in (self._listening, self._clear_listening, self._plain_listening):
             if listening is not None:
                 await maybeDeferred(listening.stopListening)

@@ -11,7 +11,7 @@ whole.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sized
 from typing import Any, Final
 
 from attrs import field, frozen
@@ -29,6 +29,8 @@ from penncloud.lb.connections import (
 )
 from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import TrustedProxies, request_headers, response_headers
+from penncloud.lb.machines import is_lasting
+from penncloud.lb.rotation import MAX_OWN_CONNECTIONS
 from penncloud.lb.site import (
     HSTS,
     Balancer,
@@ -157,6 +159,7 @@ class Proxy:
     frontends: Frontends
     trusted_proxies: TrustedProxies
     connections: FrontendConnections
+    clients: Sized
     # The id of the frontend of each WebSocket.
     websockets: dict[ClientChannel, str] = field(factory=dict)
 
@@ -166,9 +169,12 @@ class Proxy:
             if not self.frontends.is_running(frontend_id):
                 channel.forceAbortClient()
 
-    async def close(self) -> None:
+    def close_websockets(self) -> None:
         for channel in list(self.websockets):
             channel.forceAbortClient()
+
+    async def close(self) -> None:
+        self.close_websockets()
         await self.connections.close()
 
     def host_for(self, head: Head, channel: ClientChannel) -> str:
@@ -178,19 +184,25 @@ class Proxy:
         return name if is_other else self.host
 
     def choose(self, head: Head, failed: Collection[str] = ()) -> NodeInfo | None:
-        return self.frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)
+        """Return the client's frontend, or for a lasting request one of this machine."""
+        frontends = self.frontends
+        chosen = frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)
+        is_remote = chosen is not None and frontends.is_remote(chosen)
+        if is_remote and len(self.clients) <= MAX_OWN_CONNECTIONS and is_lasting(head):
+            return frontends.next_own(failed) or chosen
+        return chosen
+
+    def cookie(self, head: Head, frontend: NodeInfo, *, is_secure: bool) -> bytes:
+        """Return the cookie that assigns a client to its frontend, or b"" if the assignment stays."""
+        assigned = _assigned_id(head)
+        if frontend.id == assigned or (self.frontends.is_running(assigned) and is_lasting(head)):
+            return b""
+        cookie = f"{FRONTEND_COOKIE}={frontend.id}; Path=/; HttpOnly; SameSite=Lax"
+        return (f"{cookie}; Secure" if is_secure else cookie).encode()
 
 
 def _assigned_id(head: Head) -> str:
     return head.cookies.get(FRONTEND_COOKIE.encode(), b"").decode("ascii", "replace")
-
-
-def frontend_cookie(head: Head, frontend: NodeInfo, *, is_secure: bool) -> bytes:
-    """Return the cookie that assigns a client to its frontend, or b"" if the client has it."""
-    if frontend.id == _assigned_id(head):
-        return b""
-    cookie = f"{FRONTEND_COOKIE}={frontend.id}; Path=/; HttpOnly; SameSite=Lax"
-    return (f"{cookie}; Secure" if is_secure else cookie).encode()
 
 
 def is_repeatable(head: Head) -> bool:
@@ -364,7 +376,7 @@ class ProxyRequest(BodilessRequest):
         self.setResponseCode(response.code, response.phrase)
         for name, value in response_headers(response.headers):
             self.responseHeaders.addRawHeader(name, value)
-        if cookie := frontend_cookie(self.head, frontend, is_secure=self.isSecure()):
+        if cookie := self._proxy.cookie(self.head, frontend, is_secure=self.isSecure()):
             self.responseHeaders.addRawHeader(b"set-cookie", cookie)
         if self.isSecure() and not self.responseHeaders.hasHeader(b"strict-transport-security"):
             self.responseHeaders.setRawHeaders(b"strict-transport-security", [HSTS])

@@ -11,7 +11,6 @@ from penncloud.lb.proxy import (
     Proxy,
     ProxyRequest,
     ResponseTimedOut,
-    frontend_cookie,
     is_repeatable,
 )
 from penncloud.lb.site import BadRequest, origin_form, requested_host
@@ -87,7 +86,7 @@ class _DirectForwarding:
     def response_begins(self, fields: Fields) -> None:
         self._stop_timeout()
         self._proxy.frontends.record_success(self._frontend)
-        if cookie := frontend_cookie(self._head, self._frontend, is_secure=self._peer.is_secure):
+        if cookie := self._proxy.cookie(self._head, self._frontend, is_secure=self._peer.is_secure):
             fields.setdefault(b"Set-Cookie", []).append(cookie)
 
     def response_ended(self, *, is_whole: bool) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
@@ -17,6 +18,8 @@ from penncloud.store.client.directory import NodeInfo
 FIRST_BACKOFF_S: Final = 0.5
 MAX_BACKOFF_S: Final = 8.0
 CONNECT_TIMEOUT_S: Final = 2.0
+# A balancer with more web or mail connections prefers no servers, because one machine may not hold them.
+MAX_OWN_CONNECTIONS: Final = 2000
 
 
 def endpoint_of(
@@ -34,9 +37,12 @@ def endpoint_of(
 
 
 class ServerRotation:
-    """Live, enabled servers of a role. `clock` has IReactorTime."""
+    """Live, enabled servers of a role. `clock` has IReactorTime. `machine` is that of the balancer."""
 
-    def __init__(self, clock: Any, role: str) -> None:
+    def __init__(self, clock: Any, role: str, machine: str = "") -> None:
+        self._machine = machine
+        self._own: list[NodeInfo] = []
+        self._own_turns = itertools.count()
         self._clock = clock
         self._role = role
         self._nodes: dict[str, NodeInfo] = {}
@@ -56,6 +62,17 @@ class ServerRotation:
         enabled = [node for node in servers if node.enabled]
         live = [node for node in enabled if node.state == "live"]
         self.available = live or [node for node in enabled if node.state == "suspected"]
+        own = [node for node in enabled if self._machine and node.machine == self._machine]
+        self._own = [x for x in own if x in live] or [x for x in own if x.state == "suspected"]
+
+    def is_remote(self, node: NodeInfo) -> bool:
+        return bool(self._machine) and node.machine != self._machine
+
+    def next_own(self, excluded: Collection[str] = ()) -> NodeInfo | None:
+        """Return the next working server of this machine. No other machine's failure ends its connections."""
+        excluded = [*excluded, *self.backing_off()]
+        candidates = [node for node in self._own if node.id not in excluded]
+        return candidates[next(self._own_turns) % len(candidates)] if candidates else None
 
     def next(self, excluded: Collection[str] = ()) -> NodeInfo | None:
         """Return the next server in turn, or None."""

@@ -139,7 +139,7 @@ class MailBalancerTests(TestCase):
         role = Lb(id="lb-1", port=0, imap_port=self.port, max_mail_connections_per_client=3)
         self.balancer = LbNode(
             self.environment("lb", "lb-1"),
-            Cluster(),
+            Cluster(machine="machine-1"),
             role,
             self.directory,
             CollectorRegistry(),
@@ -181,6 +181,23 @@ class MailBalancerTests(TestCase):
         self.assertEqual([await self.greeting() for _ in range(2)], [b"imap-2", b"imap-2"])
         self.directory.set(self.servers[0].node, replace(self.servers[1].node, enabled=False))
         self.assertEqual([await self.greeting() for _ in range(2)], [b"imap-1", b"imap-1"])
+
+    async def test_servers_of_the_own_machine_are_preferred(self):
+        other, own = self.servers
+        for state in ("live", "suspected"):
+            self.directory.set(other.node, replace(own.node, machine="machine-1", state=state))
+            self.assertEqual([await self.greeting() for _ in range(2)], [b"imap-2", b"imap-2"])
+        await own.stop()
+        self.assertEqual(await self.greeting(), b"imap-1")
+
+    async def test_connections_to_a_silent_machine_are_closed(self):
+        node = replace(self.servers[0].node, machine="machine-3")
+        self.directory.set(node, self.servers[1].node)
+        for _ in self.servers:
+            await self.greeting()
+        self.directory.set(replace(node, state="dead"), self.servers[1].node)
+        await self.clients[0].lost
+        self.assertFalse(self.clients[1].lost.called)
 
     async def test_refused_connection(self) -> None:
         """The next server gets the client, before the coordinators notice that the first one is dead."""

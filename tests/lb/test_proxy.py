@@ -161,9 +161,11 @@ class ProxyCase(TestCase):
         self.clients: list[Wire] = []
         self.world = evolve(environment(), reactor=SkippingReactor(reactor))
 
-    async def start(self, **keys: Any) -> None:
+    async def start(self, machine: str = "", **keys: Any) -> None:
         role = Lb(id="lb-1", port=0, mode="proxy", **keys)
-        self.node = LbNode(self.world, Cluster(), role, self.directory, CollectorRegistry())
+        self.node = LbNode(
+            self.world, Cluster(machine=machine), role, self.directory, CollectorRegistry()
+        )
         await self.node.start()
 
     async def tearDown(self) -> None:  # type: ignore[override]
