@@ -14,6 +14,7 @@ from typing import Final
 
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import connectionDone
+from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
@@ -54,6 +55,9 @@ _LOGIN_TIMEOUT_S: Final = 60.0
 _IDLE_NOTICE_S: Final = 120.0
 # Interval at which a login is checked although its account has not changed.
 _CHECK_INTERVAL_S: Final = 60.0
+# Each attempt waits for the store until its deadline. Together they outlast the failover of a database.
+_IDLE_ATTEMPTS: Final = 6
+_IDLE_RETRY_S: Final = 0.5
 _MAX_ERRORS: Final = 50
 # A refused message is read to its end up to this size, because clients show no reason if it is interrupted.
 _MAX_DISCARDED_BYTES: Final = 1024**3
@@ -554,10 +558,18 @@ class ImapSession(Connection):
             raise BadCommand("expected DONE")
 
     async def _report_until(self, line: Deferred[bytes]) -> None:
+        failures = 0
         # The order matters: the client can end the command while its login is checked.
         while await self._has_access() and not line.called:
             if self._has_changes:
-                await self._report_changes()
+                try:
+                    await self._report_changes()
+                    failures = 0
+                except Unavailable:
+                    failures += 1
+                    if failures == _IDLE_ATTEMPTS:
+                        raise
+                    await deferLater(self._context.environment.reactor, _IDLE_RETRY_S)
                 continue
             self._idle = Deferred()
             notice = self.callLater(_IDLE_NOTICE_S, self._wake_idle)

@@ -458,6 +458,22 @@ class MessageTests(SessionTestCase):
         client.sendLine(b"DONE")
         self.assertEqual(await client.line(), "x OK Done")
 
+    async def test_idle_outlasts_a_pause_of_the_store(self):
+        client = await self.world.client()
+        await client.command("SELECT INBOX")
+        client.sendLine(b"x IDLE")
+        await client.line()
+        table, refusals = self.world.mail.table, iter([True] * 3)
+        table.refuse(
+            READS,
+            lambda read: (
+                any(x.startswith(b"message/") for x in table.columns(read.row))
+                and next(refusals, False)
+            ),
+        )
+        await self.world.deliver(HELLO)
+        self.assertEqual(await client.line(), "* 1 EXISTS")
+
     async def test_unavailable_during_idle(self) -> None:
         """The command fails, and the next one reports the message that had arrived."""
         client = await self.world.client()

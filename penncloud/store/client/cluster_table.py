@@ -112,7 +112,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         self._sessions = SessionPool(environment.entropy(12).hex().encode())
         # By address, whether they are for mutations, and whether they are for blobs.
         self._connections: dict[tuple[str, bool, bool], list[ServerConnection]] = {}
-        self._watches = Watches(environment, self._locator)
+        self._watches = Watches(environment, self._locator, follows_map=bool(cluster.machine))
         # A dict as an ordered set.
         self._attempts: dict[_Attempt, None] = {}
         # One timer for all attempts, which is due at or before their first deadline.

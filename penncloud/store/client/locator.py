@@ -52,6 +52,14 @@ class TabletLocator:
                 connection = ServerConnection(self._environment, address, ("coordinator",))
                 self._coordinators[address] = connection
 
+    @property
+    def has_several_hosts(self) -> bool:
+        return len({address.rpartition(":")[0] for address in self._coordinators}) > 1
+
+    @property
+    def version(self) -> int:
+        return 0 if self._map is None else self._map.version
+
     def close(self) -> None:
         if self._fetch is not None:
             self._fetch.addErrback(lambda failure: failure.trap(CancelledError) and None)
@@ -65,7 +73,7 @@ class TabletLocator:
         Raises Unavailable if no coordinator has ever answered.
         """
         if not self.is_valid:
-            await self._refresh()
+            await self.refresh()
         if self._map is None:
             raise Unavailable("no coordinator answers")
         return self._map
@@ -94,7 +102,7 @@ class TabletLocator:
         if self._reactor.seconds() - self._fetched_at >= older_than_s:
             self.is_valid = False
 
-    def _refresh(self) -> Deferred[None]:
+    def refresh(self) -> Deferred[None]:
         """Fetch the map, and fire when that has succeeded or failed. Concurrent callers share one fetch."""
         waiter: Deferred[None] = Deferred()
         self._waiters.append(waiter)

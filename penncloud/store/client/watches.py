@@ -30,6 +30,8 @@ REQUEST_TIMEOUT_S: Final = 5.0
 RETRY_S: Final = 0.2
 # One WATCH for each tablet is repeated at this interval, to notice servers that no longer respond.
 RENEW_S: Final = 10.0
+# A machine without power closes no connection. With several hosts, the map is fetched at this interval.
+FOLLOW_S: Final = 2.0
 _NOT_WATCHED: Final = (Disconnected, RpcBusy, Unavailable, DeferredTimeout)
 
 
@@ -69,7 +71,10 @@ class Watches:
 
     log = Logger()
 
-    def __init__(self, environment: Environment, locator: TabletLocator) -> None:
+    def __init__(
+        self, environment: Environment, locator: TabletLocator, *, follows_map: bool = False
+    ) -> None:
+        self._follows_map = follows_map
         self._environment = environment
         self._reactor = environment.reactor
         self._locator = locator
@@ -77,6 +82,9 @@ class Watches:
         self._connections: dict[str, ServerConnection | LocalWatcher] = {}
         self._renewal = LoopingCall(self._renew)
         self._renewal.clock = self._reactor
+        self._following = LoopingCall(self._follow_map)
+        self._following.clock = self._reactor
+        self._followed_version = 0
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> _Subscription:
         subscription = _Subscription(self, row, callback)
@@ -87,6 +95,8 @@ class Watches:
             watched.task.addErrback(self._task_failed, row)
             if not self._renewal.running:
                 self._renewal.start(RENEW_S, now=False)
+                if self._follows_map:
+                    self._following.start(FOLLOW_S, now=False)
         else:
             watched.subscriptions.append(subscription)
             # The first call is made when a watch is established, but this row already has one.
@@ -103,7 +113,7 @@ class Watches:
             return
         del self._rows[watched.row]
         if not self._rows:
-            self._renewal.stop()
+            self._stop_timers()
         watched.task.cancel()
         connection = self._connections.get(watched.address)
         if connection is not None and connection.is_connected:
@@ -111,13 +121,28 @@ class Watches:
             reply.addErrback(lambda failure: failure.trap(Disconnected, RpcBusy) and None)
 
     def stop(self) -> None:
-        if self._renewal.running:
-            self._renewal.stop()
+        self._stop_timers()
         rows, self._rows = self._rows, {}
         for watched in rows.values():
             watched.task.cancel()
         for connection in self._connections.values():
             connection.close()
+
+    def _stop_timers(self) -> None:
+        for timer in (self._renewal, self._following):
+            if timer.running:
+                timer.stop()
+
+    def _follow_map(self) -> None:
+        if self._locator.has_several_hosts:
+            self._locator.refresh().addCallback(self._restart_moved)
+
+    def _restart_moved(self, _: None) -> None:
+        if self._followed_version != self._locator.version:
+            self._followed_version = self._locator.version
+            for watched in list(self._rows.values()):
+                if self._locator.last_known_primary(watched.row) != watched.address:
+                    self._restart(watched)
 
     def _task_failed(self, failure: Failure, row: bytes) -> None:
         if not failure.check(CancelledError):

@@ -9,7 +9,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.store.client.cluster_table import ClusterTable
-from penncloud.store.client.watches import RENEW_S, RETRY_S
+from penncloud.store.client.watches import FOLLOW_S, RENEW_S, RETRY_S
 from penncloud.store.wire.messages import Busy, Watch
 from tests.store.client.scripted_server import ScriptedServer
 from tests.store.client.test_cluster_table import environment
@@ -18,7 +18,7 @@ TABLETS = 3
 
 
 class RenewalTests(SynchronousTestCase):
-    def watch(self, rows):
+    def watch(self, rows, machine=""):
         self.clock, self.server, self.pumps, self.heard = (
             MemoryReactorClock(),
             ScriptedServer(),
@@ -26,7 +26,7 @@ class RenewalTests(SynchronousTestCase):
             [],
         )
         self.server.address = "127.0.0.1:1"
-        cluster = Cluster(coordinators=[self.server.address])
+        cluster = Cluster(coordinators=[self.server.address, "127.0.0.2:1"], machine=machine)
         table = ClusterTable(evolve(environment(), reactor=self.clock), cluster)
         self.addCleanup(table.stop)
         for number in range(rows):
@@ -58,4 +58,14 @@ class RenewalTests(SynchronousTestCase):
         self.advance(RENEW_S)
         self.server.script = lambda _: None
         self.advance(RETRY_S)
+        self.assertEqual(set(self.heard), set(range(20)))
+
+    def test_watches_follow_their_tablets_from_a_silent_machine(self):
+        self.watch(20, "machine-1")
+        self.advance(FOLLOW_S)
+        self.assertEqual(self.heard, [])
+        self.server.address = "127.0.0.2:1"
+        self.server.map_version += 1
+        for seconds in (FOLLOW_S, RETRY_S):
+            self.advance(seconds)
         self.assertEqual(set(self.heard), set(range(20)))
