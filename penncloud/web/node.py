@@ -23,6 +23,8 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
+from penncloud.services.health.machines import MachinePoll
+from penncloud.services.health.watch import WATCH
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
@@ -87,6 +89,9 @@ class HttpNode:
         self.cloud = Cloud(
             backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
         )
+        self._machine_poll = MachinePoll(
+            environment, backend.directory, lambda: self.cloud.jobs.schedule(WATCH)
+        )
         self._registration: ServerRegistration | None = None
         self._preparing: Deferred[None] | None = None
 
@@ -150,11 +155,14 @@ class HttpNode:
             await _when_available(self._environment, self.cloud.migrations.check)
         await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)
         self.cloud.job_runner.start()
+        if self._cluster.machine:
+            self._machine_poll.start()
 
     async def stop(self) -> None:
         """Unregister, complete the requests in progress and close all connections."""
         if self._preparing is not None:
             self._preparing.cancel()
+        self._machine_poll.stop()
         await self.cloud.job_runner.stop()
         if self._registration is not None:
             await self._registration.stop()

@@ -19,24 +19,13 @@ from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.common import Common
+from penncloud.services.health.machines import TURN_RECORD, Turn, decode_turn
 from penncloud.services.health.reports import read_reports
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.records import update_record
 from penncloud.store.table import Unavailable
 
-TURN_RECORD: Final = "upgrade"
 _READ_S: Final = 3.0
-
-
-class _Turn(msgspec.Struct, frozen=True):
-    """The machine that is being upgraded. If its command is killed, others wait `until` this Unix time."""
-
-    machine: str = ""
-    until: float = 0.0
-
-
-def _decode_turn(value: bytes) -> _Turn:
-    return msgspec.json.decode(value or b"{}", type=_Turn)
 
 
 class Observer:
@@ -101,13 +90,13 @@ class Observer:
         now = self._environment.now()
 
         def take(value: bytes) -> bytes:
-            turn = _decode_turn(value)
+            turn = decode_turn(value)
             if turn.machine != machine and turn.until > now:
                 raise UpgradeFailed(
                     f"{turn.machine} is being upgraded: wait until that is done. If its command was"
                     f" killed, repeat it there, or wait {math.ceil((turn.until - now) / 60)} minutes"
                 )
-            return msgspec.json.encode(_Turn(machine, now + duration_s))
+            return msgspec.json.encode(Turn(machine, now + duration_s))
 
         try:
             await update_record(self.cloud, TURN_RECORD, take)
@@ -121,5 +110,5 @@ class Observer:
     async def end_turn(self, machine: str) -> None:
         with suppress(CallFailed, Unavailable):
             await update_record(
-                self.cloud, TURN_RECORD, lambda x: b"" if _decode_turn(x).machine == machine else x
+                self.cloud, TURN_RECORD, lambda x: b"" if decode_turn(x).machine == machine else x
             )

@@ -74,8 +74,12 @@ def follow(
     checkup: Checkup,
     now: float,
     is_silent: Callable[[str, Finding], bool],
+    delays: Mapping[str, float],
 ) -> Changes:
-    """Apply a checkup. `is_silent(check, finding)` is true for problems that are not announced."""
+    """Apply a checkup. `is_silent(check, finding)` is true for problems that are not announced.
+
+    delays: by the id of a problem, the seconds that it has to last instead of `CONFIRM_S`.
+    """
     checkup = _with_recovery(alerts, checkup)
     present: dict[str, tuple[str, Finding]] = {}
     for level in LEVELS[:-1]:
@@ -89,7 +93,8 @@ def follow(
         alert, found = known, checkup.results.get(known.check)
         if id_ in present:
             check, finding = present[id_]
-            alert = _follow_present(replace(known, check=check), finding, now)
+            delay_s = delays.get(id_, CONFIRM_S)
+            alert = _follow_present(replace(known, check=check), finding, now, delay_s)
             if alert.level != "ok" and not alert.is_told and not is_silent(check, finding):
                 alert = replace(alert, is_told=True)
                 changes.begun.append(finding)
@@ -116,11 +121,11 @@ def _with_recovery(alerts: Mapping[str, Alert], checkup: Checkup) -> Checkup:
     return evolve(checkup, results={**checkup.results, SERVERS: servers})
 
 
-def _follow_present(alert: Alert, finding: Finding, now: float) -> Alert:
+def _follow_present(alert: Alert, finding: Finding, now: float, delay_s: float) -> Alert:
     if LEVELS.index(finding.level) >= LEVELS.index(alert.level):
         return replace(alert, change=None)
     change = _continued(alert.change, finding.level, now)
-    if now - change.since < CONFIRM_S:
+    if now < change.since + delay_s:
         return replace(alert, change=change)
     return replace(alert, finding=finding, level=change.level, is_told=False, change=None)
 

@@ -26,6 +26,8 @@ from penncloud.services.common import Common
 from penncloud.services.health.alerts import RECHECK_S, Alert, follow
 from penncloud.services.health.announcements import Announcement, announce
 from penncloud.services.health.checks import FAILURES, JOBS, SERVERS, Check, Checkup
+from penncloud.services.health.cluster_findings import DOWN, lost_machines
+from penncloud.services.health.machines import machine_in_upgrade
 from penncloud.services.health.status import ACCEPTED, HEALTH, Health, is_accepted
 from penncloud.store.table import (
     Conflict,
@@ -42,6 +44,11 @@ INTERVAL_S: Final = 300.0
 # The store remembers sent mail for longer, so a repetition within this time has no effect.
 _SENDING_S: Final = 86400.0
 MAX_UNSENT: Final = 10
+# A machine that is down for so long is announced. That leaves time for a failover within two minutes.
+MACHINE_DOWN_S: Final = 45.0
+UPGRADE_DOWN_S: Final = 600.0
+# These warnings last from the upgrade of the first machine to that of the last.
+_MIXED_RELEASES: Final = {"versions": 3600.0, "data:older-servers": 3600.0}
 
 
 class _State(msgspec.Struct, frozen=True):
@@ -75,6 +82,7 @@ class Watch:
         # Only all checks together can tell that an accepted warning was over before this job has seen it.
         unseen = accepted - {id_ for id_, x in state.alerts.items() if x.change or x.level != "ok"}
         checkup = await checks.run(only=None if unseen else self._due(state, accepted, now))
+        delays = _MIXED_RELEASES | await self._machine_delays(now)
         is_trial = await self._record()
 
         def is_silent(check: str, finding: Finding) -> bool:
@@ -82,7 +90,7 @@ class Watch:
             is_advice = is_trial and finding.level == "warn" and check != SERVERS
             return is_advice or is_accepted(finding, accepted)
 
-        changes = follow(state.alerts, checkup, now, is_silent)
+        changes = follow(state.alerts, checkup, now, is_silent, delays)
         unsent = [each for each in state.unsent if now - each.time < _SENDING_S]
         if changes.begun or changes.ended:
             id_ = self._common.environment.entropy(8).hex()
@@ -100,7 +108,27 @@ class Watch:
                 new = replace(new, unsent=left)
                 await self._write(new, version)
         is_urgent = new.unsent or any(each.is_confirming(now) for each in new.alerts.values())
-        return now + (RECHECK_S if is_urgent else INTERVAL_S)
+        confirmations = [
+            each.change.since + delays[id_]
+            for id_, each in new.alerts.items()
+            if each.change and id_ in delays
+        ]
+        regular = now + (RECHECK_S if is_urgent else INTERVAL_S)
+        return min(each for each in (regular, *confirmations) if each > now)
+
+    async def _machine_delays(self, now: float) -> dict[str, float]:
+        """Return how long machines and their servers have to be down for an alert, by its id."""
+        assert self._common.directory is not None
+        try:
+            nodes = (await self._health.checks.view()).nodes
+        except Unavailable:
+            return {}
+        delays = {f"{each.name}:{DOWN}": MACHINE_DOWN_S for each in lost_machines(nodes)}
+        is_whole = all(node.state == "live" for node in nodes if node.machine)
+        if not is_whole and (machine := await machine_in_upgrade(self._common.directory, now)):
+            subjects = [machine, *(node.id for node in nodes if node.machine == machine)]
+            delays |= {f"{each}:{DOWN}": UPGRADE_DOWN_S for each in subjects}
+        return delays
 
     def _due(self, state: _State, accepted: Collection[str], now: float) -> set[str]:
         """Return the checks whose time has come, and those with a problem whose end somebody awaits."""

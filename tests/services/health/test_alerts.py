@@ -2,7 +2,9 @@
 
 import email
 import email.policy
+from functools import partial
 
+import msgspec
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
@@ -14,6 +16,7 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.cloud import Cloud
 from penncloud.services.health.checks import Checks
 from penncloud.services.health.feature import HealthFeature
+from penncloud.services.health.machines import TURN_RECORD, MachinePoll, Turn
 from penncloud.services.health.watch import WATCH
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.store.client.directory import ClusterView, CoordinatorInfo, NodeInfo, TabletInfo
@@ -204,8 +207,8 @@ class AlertTests(AlertCase):
 
 
 class MachineTests(AlertCase):
-    def have(self, machines, copies, dead=0):
-        """Run these machines for ten minutes, with the data on `copies`."""
+    def have(self, machines, copies, dead=0, seconds=10 * MINUTE_S):
+        """Run these machines, with the data on `copies`."""
         nodes = [
             NodeInfo(role, f"{role}-{n}", f"192.0.2.{n}", 1, 1, state, machine=f"machine-{n}")
             for n in machines
@@ -220,7 +223,55 @@ class MachineTests(AlertCase):
         state = "ok" if len(copies) >= min(3, len(machines)) else "degraded"
         tablets = [TabletInfo(1, 0, 1, 1, members[0], members, {}, state)]
         self.directory.current = ClusterView(nodes, coordinators, tablets, copies=3)
-        self.advance(10 * MINUTE_S)
+        self.advance(seconds)
+
+    def poll(self):
+        for cloud in self.clouds:
+            MachinePoll(
+                self.environment, self.directory, partial(cloud.jobs.schedule, WATCH)
+            ).start()
+
+    def test_a_dead_machine_is_told_within_two_minutes_although_it_ran_the_checks(self):
+        self.poll()
+        self.have([1, 2, 3], copies=[1, 2, 3])
+        runner = []
+
+        def die_with_the_lease(write, _):
+            if not runner and b'"lease"' in b"".join(
+                getattr(each, "value", b"") for each in write.operations
+            ):
+                runner.append(max(self.clouds, key=lambda each: each.table.written_at))
+                runner[0].table.is_cut = True
+
+        self.table.after(["mutate"], die_with_the_lease)
+        self.have([1, 2, 3], copies=[1, 2], dead=3, seconds=100)
+        runner[0].table.is_cut = False
+        self.assertEqual(self.told(), ["Problem: machine-3"])
+
+    def test_short_restarts_of_a_machine_are_not_told(self):
+        self.poll()
+        for _ in range(5):
+            self.have([1, 2, 3], copies=[1, 2], dead=3, seconds=30)
+            self.have([1, 2, 3], copies=[1, 2, 3], seconds=15)
+        self.assertEqual(self.told(), [])
+
+    def upgrade(self, machine):
+        self.poll()
+        turn = Turn(machine, self.environment.now() + HOUR_S)
+        self.do(self.directory.write_record(TURN_RECORD, msgspec.json.encode(turn), 0))
+
+    def test_an_upgrade_is_told_only_if_the_machine_stays_away(self):
+        self.upgrade("machine-3")
+        self.findings = [Finding("warn", "versions", "differ")]
+        self.have([1, 2, 3], copies=[1, 2], dead=3, seconds=9 * MINUTE_S)
+        self.assertEqual(self.told(), [])
+        self.advance(2 * MINUTE_S)
+        self.assertEqual(self.told(), ["Problem: machine-3"])
+
+    def test_an_upgrade_does_not_hide_another_machine(self):
+        self.upgrade("machine-2")
+        self.have([1, 2, 3], copies=[1, 2], dead=3, seconds=MINUTE_S)
+        self.assertEqual(self.told(), ["Problem: machine-3"])
 
     def test_a_machine_that_returns_causes_two_messages(self):
         self.have([1, 2, 3], copies=[1, 2], dead=3)
