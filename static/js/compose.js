@@ -4,7 +4,7 @@
 import { mailUrl } from "./mail-place.js";
 import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
 import { pickFiles } from "./file-picker.js";
-import { RequestFailed, csrf } from "./http.js";
+import { RequestFailed, csrf, repeating, sendWatched } from "./http.js";
 import { connectText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
 import "./people-field.js";
 import { sizeText } from "./sizes.js";
@@ -73,7 +73,7 @@ function post(path, data) {
         reject(new RequestFailed(request.status, answer.error ?? "The server cannot be reached."));
       }
     };
-    request.send(data);
+    sendWatched(request, data);
   });
 }
 
@@ -359,9 +359,10 @@ form.addEventListener("submit", async (event) => {
       await save().catch(() => {}); // for the trash
     } else if (hasNewFiles()) {
       firstChange ||= Date.now();
-      await save();
+      await repeating(save);
     }
-    const { location: next } = await post(`${mailUrl}/${isDiscarded ? "discard" : "send"}`, new FormData(form));
+    const data = new FormData(form);
+    const { location: next } = await repeating(() => post(`${mailUrl}/${isDiscarded ? "discard" : "send"}`, data));
     forgetUnsaved();
     location.replace(next);
   } catch (error) {

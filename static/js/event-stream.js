@@ -2,8 +2,11 @@
 
 // The server sends a heartbeat every 15 s. After this time without any message the stream counts as lost.
 const SILENCE_MS = 40_000;
+// While a page is in use, the server also sends a pulse every 2 s. Release 0.4 sends none.
+const PULSE_SILENCE_MS = 5_000;
 const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 8_000;
+const CHECK_MS = 20_000;
 // The server refuses a stream with more.
 const MAX_TOPICS = 32;
 // The user counts as active while a stream has this topic. It stays for a moment, in which the next page can load.
@@ -12,8 +15,8 @@ const ACTIVE_GRACE_MS = 2_000;
 
 export class EventStream {
   /**
-   * `receive` is called with {kind: "event", topic, data}, {kind: "denied", topic}, {kind: "connection", connected} and
-   * {kind: "logout"}.
+   * `receive` is called with {kind: "event", topic, data}, {kind: "denied", topic}, {kind: "connection", connected},
+   * {kind: "silence"} and {kind: "logout"}.
    */
   constructor(receive) {
     this.receive = receive;
@@ -24,6 +27,7 @@ export class EventStream {
     this.silenceTimer = null;
     this.inactiveTimer = null;
     this.isConnected = true;
+    this.expectsPulses = false;
   }
 
   /** Add a topic and return "". If the stream has it already, return its present cursor. */
@@ -84,15 +88,21 @@ export class EventStream {
     // Topics with a parameter can be many. Those of the pages that were opened last are preferred.
     const topics = [...all.filter((topic) => topic.includes(":")), ...plain].slice(-MAX_TOPICS);
     const since = topics.map((topic) => `${topic}=${this.cursors.get(topic)}`);
-    const source = new EventSource(`/events?${new URLSearchParams({ topics: topics.join(","), since: since.join(",") })}`);
+    const pulse = topics.includes(ACTIVE_TOPIC) && { pulse: 1 };
+    const source = new EventSource(`/events?${new URLSearchParams({ topics: topics.join(","), since: since.join(","), ...pulse })}`);
     this.source = source;
     source.onopen = () => {
+      this.expectsPulses = false;
       this.retryMs = MIN_RETRY_MS;
       this.setConnected(true);
       this.restartSilenceTimer();
     };
     source.onerror = () => this.connectionLost();
     source.addEventListener("beat", () => this.restartSilenceTimer());
+    source.addEventListener("pulse", () => {
+      this.expectsPulses = true;
+      this.restartSilenceTimer();
+    });
     source.addEventListener("logout", () => {
       this.close();
       this.receive({ kind: "logout" });
@@ -124,24 +134,34 @@ export class EventStream {
 
   restartSilenceTimer() {
     clearTimeout(this.silenceTimer);
-    this.silenceTimer = setTimeout(() => this.connectionLost(), SILENCE_MS);
+    this.silenceTimer = setTimeout(() => {
+      this.receive({ kind: "silence" });
+      // A first silence needs no banner if the next connection works.
+      this.setConnected(this.source?.readyState === EventSource.OPEN);
+      this.connectionLost(0);
+    }, this.expectsPulses ? PULSE_SILENCE_MS + this.retryMs : SILENCE_MS);
   }
 
   // EventSource reconnects by itself, but gives up after a response with an error status.
-  async connectionLost() {
-    this.reconnect(this.retryMs);
+  async connectionLost(pauseMs = this.retryMs) {
+    this.reconnect(pauseMs);
     this.retryMs = Math.min(this.retryMs * 2, MAX_RETRY_MS);
     try {
-      const response = await fetch("/session", { headers: { accept: "application/json" } });
+      // The time limit frees a connection that leads to a dead machine.
+      const options = { headers: { accept: "application/json" }, cache: "no-store", signal: AbortSignal.timeout(CHECK_MS) };
+      const response = await fetch("/session", options);
       if (response.status === 401) {
         this.close();
         this.receive({ kind: "logout" });
-      } else if (response.status >= 500) {
-        this.setConnected(false);
+      }
+      if (response.status < 500) {
+        return;
       }
     } catch {
-      this.setConnected(false);
+      // There was no response.
     }
+    // The stream may have found another server meanwhile.
+    this.setConnected(this.source?.readyState === EventSource.OPEN);
   }
 
   setConnected(isConnected) {

@@ -4,7 +4,7 @@
 // SharedWorker holds (events-worker.js). Where there is no SharedWorker, each tab has its own stream.
 
 import { EventStream } from "./event-stream.js";
-import { eventsWorkerUrl, sessionName } from "./http.js";
+import { eventsWorkerUrl, link, sessionName } from "./http.js";
 
 // A change of the password ends the session before its response brings a new one. An earlier reload would cancel that request.
 const RELOAD_AFTER_LOGOUT_MS = 3000;
@@ -12,7 +12,6 @@ const RELOAD_AFTER_LOGOUT_MS = 3000;
 const subscribers = new Map(); // topic -> [{ onEvent, onPosition, onDenied, cursor }]
 const connectionListeners = new Set();
 let send = null; // sends a message to the stream
-let connected = true;
 
 /**
  * Call `onEvent(data)` for every event of `topic` after `cursor`. "" means from now on.
@@ -93,16 +92,18 @@ function receive(message) {
     }
   } else if (message.kind === "connection") {
     setConnected(message.connected);
+  } else if (message.kind === "silence") {
+    link.silentAt = Date.now();
   } else if (message.kind === "logout") {
     setTimeout(() => location.reload(), RELOAD_AFTER_LOGOUT_MS);
   }
 }
 
 function setConnected(isConnected) {
-  if (connected !== isConnected) {
-    connected = isConnected;
+  if (link.isConnected !== isConnected) {
+    link.isConnected = isConnected;
     for (const callback of connectionListeners) {
-      callback(connected);
+      callback(isConnected);
     }
   }
 }

@@ -1,4 +1,20 @@
 // Requests to the server, with CSRF token, JSON and error messages.
+//
+// A machine without power closes no connection. When the stream of events has gone silent, requests without progress are given
+// up, and those that cannot take effect twice are repeated.
+
+const STALLED_MS = 4_000;
+export const UPLOAD_STALLED_MS = 20_000;
+const BUFFERED_BYTES = 100_000;
+// A request that cannot be repeated gets more time.
+const UNCONFIRMED_MS = 30_000;
+// The browser may use further dead connections for so long after a silence.
+const DOUBT_MS = 60_000;
+const REPEAT_MS = 180_000;
+const PAUSE_MS = 1_000;
+
+/** What the stream of events knows about the connection to the server. */
+export const link = { isConnected: true, silentAt: 0 };
 
 function meta(name) {
   return document.querySelector(`meta[name="${name}"]`)?.content ?? "";
@@ -25,11 +41,79 @@ export class RequestFailed extends Error {
   }
 }
 
+const isInDoubt = () => Date.now() - link.silentAt < DOUBT_MS;
+
+/** Call `onStall` if a request seems to wait for a dead machine. Call `progress` and `end` of the result. */
+export function watchStall(onStall, patienceMs = STALLED_MS) {
+  let progressAt = Date.now();
+  const timer = setInterval(() => {
+    if (isInDoubt() && Date.now() - progressAt > patienceMs) {
+      clearInterval(timer);
+      onStall();
+    }
+  }, PAUSE_MS / 2);
+  return { progress: () => { progressAt = Date.now(); }, end: () => clearInterval(timer) };
+}
+
+/** Send an XMLHttpRequest. If it stalls, it ends as after an error of the network. */
+export function sendWatched(xhr, body) {
+  const parts = body instanceof FormData ? [...body.values()] : [body];
+  // On a slow line, the system's buffer still has data after the last sign of progress.
+  const stall = watchStall(() => {
+    xhr.dispatchEvent(new ProgressEvent("error"));
+    xhr.abort();
+  }, parts.some((part) => part.size > BUFFERED_BYTES) ? UPLOAD_STALLED_MS : STALLED_MS);
+  xhr.upload.addEventListener("progress", stall.progress);
+  xhr.addEventListener("loadend", stall.end);
+  xhr.send(body);
+}
+
+/** Return the result of `attempt()`. If no server confirms it, repeat it once, and further while the connection is lost. */
+export async function repeating(attempt) {
+  const deadline = Date.now() + REPEAT_MS;
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isDue = (isFirst || !link.isConnected || isInDoubt()) && navigator.onLine && Date.now() < deadline;
+      if (!error.retryable || error.status === 429 || !isDue) {
+        throw error;
+      }
+    }
+    await new Promise((resolve) => { setTimeout(resolve, PAUSE_MS); });
+  }
+}
+
+/** Call fetch(), but throw RequestFailed if there is no response. `isRepeatable`: a second attempt would do no harm. */
+export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
+  const controller = new AbortController();
+  const stall = watchStall(() => {
+    const advice = isRepeatable ? "" : " Please check whether the change was made.";
+    controller.abort(new RequestFailed(0, `The connection was lost.${advice}`));
+  }, isRepeatable ? STALLED_MS : UNCONFIRMED_MS);
+  signal?.addEventListener("abort", () => controller.abort(signal.reason));
+  try {
+    signal?.throwIfAborted();
+    return await fetch(url, { ...options, signal: controller.signal });
+  } catch (error) {
+    const cause = controller.signal.reason ?? error;
+    throw cause instanceof RequestFailed || cause.name === "AbortError" ? cause : new RequestFailed(0, "The server cannot be reached.");
+  } finally {
+    stall.end();
+  }
+}
+
 /**
  * Call fetch() and return a successful Response. `json` is sent as the body. Throws RequestFailed. Opens the login page if the
- * session has expired.
+ * session has expired. A request that `isRepeatable` is repeated, unless the caller controls it with a `signal`.
  */
-export async function request(url, { method = "GET", json, headers = {}, ...options } = {}) {
+export function request(url, { method = "GET", isRepeatable = method === "GET", ...options } = {}) {
+  const attempt = () => requestOnce(url, { method, isRepeatable, ...options });
+  return isRepeatable && !options.signal ? repeating(attempt) : attempt();
+}
+
+/** Like `request`, for a caller that repeats it. */
+export async function requestOnce(url, { method, json, headers = {}, ...options }) {
   const sent = { accept: "application/json", ...headers };
   if (method !== "GET" && method !== "HEAD") {
     sent["x-csrf-token"] = csrf;
@@ -38,15 +122,7 @@ export async function request(url, { method = "GET", json, headers = {}, ...opti
     sent["content-type"] = "application/json";
     options.body = JSON.stringify(json);
   }
-  let response;
-  try {
-    response = await fetch(url, { method, headers: sent, credentials: "same-origin", ...options });
-  } catch (error) {
-    if (error.name === "AbortError") {
-      throw error;
-    }
-    throw new RequestFailed(0, "The server cannot be reached.");
-  }
+  const response = await fetchWatched(url, { method, headers: sent, credentials: "same-origin", ...options });
   if (response.ok) {
     return response;
   }
@@ -68,8 +144,8 @@ export async function getJson(url) {
 }
 
 /** Send a POST request with `json`. Return the JSON response. */
-export async function postJson(url, json) {
-  return (await request(url, { method: "POST", json })).json();
+export async function postJson(url, json, options = {}) {
+  return (await request(url, { method: "POST", json, ...options })).json();
 }
 
 /** Send a POST request with FormData. Return the JSON response. */

@@ -1,7 +1,7 @@
 // Moves, marks and deletes messages without leaving the list: those that are selected, everything that matches, or the one
 // next to the list. Without scripts, the same forms load the list again.
 
-import { request } from "./http.js";
+import { requestOnce } from "./http.js";
 import { checkboxOf, currentRow, keyOf, linkOf, refresh, rows } from "./mail-list.js";
 import { mailUrl, messageAt } from "./mail-place.js";
 import { isPaneShown, leaveMessage } from "./reading-pane.js";
@@ -107,7 +107,7 @@ function showProblem(text) {
 async function send(change) {
   for (let retries = 0; ; retries += 1) {
     try {
-      const response = await request(`${mailUrl}/change`, { method: "POST", json: change });
+      const response = await requestOnce(`${mailUrl}/change`, { method: "POST", json: change, isRepeatable: true });
       return new DOMParser().parseFromString(await response.text(), "text/html").body.firstElementChild;
     } catch (error) {
       if (!error.retryable || retries === MAX_RETRIES) {

@@ -40,7 +40,7 @@ async function toggleStar(button) {
   if (isInList && button.form.elements.conversations) {
     body.set("conversations", button.form.elements.conversations.value);
   }
-  await request(isInList ? button.formAction : button.form.action, { method: "POST", body });
+  await request(isInList ? button.formAction : button.form.action, { method: "POST", body, isRepeatable: true });
   button.setAttribute("aria-pressed", String(!isStarred));
   if (isInList) {
     button.name = isStarred ? "star" : "unstar";

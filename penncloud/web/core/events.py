@@ -30,6 +30,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import begin
 from penncloud.services.identity.logins.login_watches import LoginWatches, WatchedLogin
 from penncloud.services.identity.logins.sessions import Session, Sessions
@@ -42,6 +43,10 @@ from penncloud.web.core.topics import Feed, Feeds, FullyStampedFeed, SharedRead,
 HEARTBEAT_S: Final = 15.0
 # Heartbeats are due at multiples of this, so that many share one wake-up and one packet to the store.
 _BEAT_STEP_S: Final = 0.25
+# A page in use asks for pulses, to notice soon that its machine has failed.
+PULSE_S: Final = 2.0
+# They end if the store has not answered for so long. Then the page tries another machine.
+_PULSES_END_S: Final = HEARTBEAT_S + 8.0
 # Browsers open at most 6 connections to a host.
 MAX_PER_SESSION: Final = 6
 # Ten devices. Otherwise one account could use all streams.
@@ -197,6 +202,8 @@ class _Stream:
         self._is_ending = False
         self._is_logged_out = False
         self._beat_timer: Any = None
+        self._pulse_timer: Any = None
+        self._confirmed_s = reactor.seconds()
         self._ended: Deferred[None] = Deferred()
 
     async def run(self) -> None:
@@ -207,6 +214,8 @@ class _Stream:
         try:
             # Time in milliseconds before the browser reconnects.
             await self._request.send(b"retry: 1000\n\n")
+            if self._request.query.text("pulse", ""):
+                self._pulse()
             await self._work()
             await self._ended
             if self._is_logged_out:
@@ -214,8 +223,9 @@ class _Stream:
         except ClientGone:
             return
         finally:
-            if self._beat_timer.active():
-                self._beat_timer.cancel()
+            for timer in (self._beat_timer, self._pulse_timer):
+                if timer is not None and timer.active():
+                    timer.cancel()
             for listener in self._listeners.values():
                 self._set_feed(listener, None)
         if not self._request.is_gone:
@@ -310,6 +320,20 @@ class _Stream:
         listener.watched, listener.stamp = None, ""
         if feed is not None:
             listener.watched = self._feeds.listen(feed, listener.changed)
+
+    def _pulse(self) -> None:
+        now_s = self._reactor.seconds()
+        self._pulse_timer = self._reactor.callLater(PULSE_S - now_s % _BEAT_STEP_S, self._pulse)
+        # A heartbeat stays due while the client does not read, so few pulses are buffered.
+        if now_s - self._confirmed_s >= HEARTBEAT_S and not self._is_beat_due:
+            begin(self._check_store())
+        if now_s - self._confirmed_s < _PULSES_END_S and not self._request.is_gone:
+            self._request.write(b"event: pulse\ndata: {}\n\n")
+
+    async def _check_store(self) -> None:
+        with suppress(PennCloudError):
+            await self._sessions.exists(self.session)
+            self._confirmed_s = self._reactor.seconds()
 
     def _plan_beat(self) -> None:
         self._is_beat_due = False

@@ -1,6 +1,7 @@
 // The details and the form of an event, in the dialog of the calendar or as a page. Forms are sent without leaving the page, so
 // nothing that was typed is lost if the server cannot be reached.
 
+import { fetchWatched, repeating, RequestFailed } from "../http.js";
 import { localizeTimes } from "../times.js";
 import { forgetDraft, keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
@@ -28,7 +29,15 @@ function showProblem(content, text) {
 /** Return the result of a form, or the content with which the server asks again. Throws an Error with a message for the user. */
 async function send(form, submitter) {
   const body = new URLSearchParams(new FormData(form, submitter));
-  const response = await fetch(form.action, { method: "POST", body, headers: { accept: "application/json" } }).catch(() => {
+  const isRepeatable = body.get("uid") === ""; // All attempts to create an event have the same nonce.
+  const attempt = async () => {
+    const answer = await fetchWatched(form.action, { method: "POST", body, headers: { accept: "application/json" }, isRepeatable });
+    if ([502, 503, 504].includes(answer.status)) {
+      throw new RequestFailed(answer.status, answer.statusText);
+    }
+    return answer;
+  };
+  const response = await (isRepeatable ? repeating(attempt) : attempt()).catch(() => {
     throw new Error("The server cannot be reached. Please try again.");
   });
   if (response.headers.get("content-type") === "application/json") {

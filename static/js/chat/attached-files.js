@@ -1,6 +1,6 @@
 // The files of a draft: choosing, pasting and dropping them, and their uploads.
 
-import { RequestFailed, csrf, postJson, request } from "../http.js";
+import { RequestFailed, csrf, postJson, request, sendWatched } from "../http.js";
 import { sizeText } from "../sizes.js";
 
 // An upload is repeated after these pauses if the server cannot be reached.
@@ -154,7 +154,7 @@ export class AttachedFiles extends EventTarget {
         ? resolve(xhr.response)
         : reject(new RequestFailed(xhr.status, xhr.response?.error ?? `The server responded with status ${xhr.status}.`)));
       item.abort = () => xhr.abort();
-      xhr.send(file);
+      sendWatched(xhr, file);
     });
   }
 

@@ -24,7 +24,7 @@ export async function ask(url, json, options = {}) {
 export async function insist(url, json, onFailure = () => {}) {
   for (let pauseMs = MIN_PAUSE_MS; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
     try {
-      return await ask(url, json);
+      return await ask(url, json, { isRepeatable: true });
     } catch (error) {
       // The user has to see "too many messages" at once.
       if (!error.retryable || error.status === 429) {

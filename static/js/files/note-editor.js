@@ -85,7 +85,7 @@ async function save(asUtf8 = false) {
   showProblem("");
   find("state").textContent = "Saving…";
   try {
-    const saved = await postJson("/file/edit", { ...edit(), as_utf8: asUtf8 });
+    const saved = await postJson("/file/edit", { ...edit(), as_utf8: asUtf8 }, { isRepeatable: true });
     savedText = text;
     continueWith(saved);
     if (asUtf8) {

@@ -5,7 +5,7 @@
 
 import "../../vendor/tus-js-client/tus.min.js";
 
-import { csrf, RequestFailed, userName } from "../http.js";
+import { csrf, RequestFailed, sendWatched, UPLOAD_STALLED_MS, userName, watchStall } from "../http.js";
 
 const RESUMABLE_BYTES = 16 * 1024 * 1024;
 
@@ -46,7 +46,7 @@ class SimpleTransfer {
       request.onload = () => (request.status < 300 ? resolve() : reject(errorOf(request)));
       request.onerror = () => reject(new RequestFailed(0, "The connection was lost."));
       request.onabort = () => reject(new RequestFailed(499, "Cancelled"));
-      request.send(this.file);
+      sendWatched(request, this.file);
     });
   }
 
@@ -73,7 +73,10 @@ class ResumableTransfer {
       fingerprint: async () => JSON.stringify([userName, metadata, file.size]),
       removeFingerprintOnSuccess: true,
       retryDelays: null, // The caller repeats `send`.
-      onProgress,
+      onProgress: (sent) => {
+        this.stall.progress();
+        onProgress(sent);
+      },
       onAfterResponse: checkResponse,
       onSuccess: () => this.settle.resolve(),
       onError: (error) => this.settle.reject(error.causingError ?? error),
@@ -87,6 +90,8 @@ class ResumableTransfer {
         this.client.resumeFromPreviousUpload(previous.at(-1));
       }
     }
+    const stall = watchStall(() => this.stop(new RequestFailed(0, "The connection was lost.")), UPLOAD_STALLED_MS);
+    this.stall = stall;
     try {
       await new Promise((resolve, reject) => {
         this.settle = { resolve, reject };
@@ -94,12 +99,14 @@ class ResumableTransfer {
       });
     } catch (error) {
       throw error instanceof RequestFailed ? error : new RequestFailed(0, "The connection was lost.");
+    } finally {
+      stall.end();
     }
   }
 
-  stop() {
+  stop(error = new RequestFailed(499, "Cancelled")) {
     this.client.abort();
-    this.settle?.reject(new RequestFailed(499, "Cancelled"));
+    this.settle?.reject(error);
   }
 
   cancel() {

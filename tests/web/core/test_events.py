@@ -15,11 +15,11 @@ from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.logins.sessions import Session, Sessions
 from penncloud.store.table import Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
-from penncloud.web.core.events import HEARTBEAT_S, MAX_TOPICS, Events
+from penncloud.web.core.events import HEARTBEAT_S, MAX_TOPICS, PULSE_S, Events
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import Batch, Event, RowHint
-from tests.harness.memory_table import MemoryTable
+from tests.harness.memory_table import READS, MemoryTable
 from tests.web.frontend import QUICK, environment_for
 
 
@@ -32,11 +32,12 @@ class StreamRequest:
     sent: list[bytes] = field(factory=list)
     is_gone: bool = False
     finished: bool = False
+    pulse: str = ""
     _finish: Deferred[None] = field(factory=Deferred)
 
     @property
     def query(self) -> Form:
-        return Form({"topics": [self.topics]})
+        return Form({"topics": [self.topics], "pulse": [self.pulse]})
 
     def getHeader(self, name: str) -> str | None:
         return None
@@ -50,6 +51,9 @@ class StreamRequest:
     async def send(self, data: bytes) -> None:
         if self.is_gone:
             raise ClientGone("gone")
+        self.sent.append(data)
+
+    def write(self, data: bytes) -> None:
         self.sent.append(data)
 
     def finish(self) -> None:
@@ -115,8 +119,8 @@ class StreamTests(SynchronousTestCase):
     def wait(self, coroutine: Any) -> Any:
         return self.successResultOf(Deferred.fromCoroutine(coroutine))
 
-    def open(self, topics: str) -> StreamRequest:
-        request = StreamRequest(self.session, topics)
+    def open(self, topics: str, pulse: str = "") -> StreamRequest:
+        request = StreamRequest(self.session, topics, pulse=pulse)
         serving = self.events.serve(cast(WebRequest, request))
         self.serving = Deferred.fromCoroutine(serving)
         return request
@@ -140,6 +144,18 @@ class StreamTests(SynchronousTestCase):
         self.assertEqual(request.events(), ["beat"])
         self.clock.advance(HEARTBEAT_S)
         self.assertEqual(request.events(), ["beat"])
+
+    def test_pulses_outlast_a_pause_of_the_store_but_not_its_loss(self):
+        request = self.open("hint", pulse="1")
+        for seconds, is_down, has_pulse in ((60, False, True), (4, True, True), (20, True, False)):
+            if is_down:
+                self.table.refuse(READS)
+            self.clock.pump([1] * seconds)
+            request.events()
+            self.clock.advance(PULSE_S)
+            self.assertEqual("pulse" in request.events(), has_pulse)
+        request.leave()
+        self.assertEqual(self.clock.getDelayedCalls(), [])
 
     def test_stream_ends_with_its_session(self) -> None:
         """Logging out elsewhere ends the stream."""
