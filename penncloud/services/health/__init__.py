@@ -10,6 +10,7 @@ network_findings  checks a machine's address, and whether its mail gets out
 checks            runs all these, each with its own pace
 latest            shares the result of a slow call
 status            the accepted warnings, and the sentence about the whole cloud
+machines          notices a machine that has failed, and knows which one is being upgraded
 alerts            decides when a problem is new or over
 announcements     the mail and the notification about that
 watch             the job, which checks, records the history and announces
