@@ -21,8 +21,11 @@ MAX_HEAD_BYTES: Final = 32 * 1024
 MAX_HEADERS: Final = 100
 # Digits of a Content-Length: more than any limit on a body needs, and less than int() refuses.
 _LENGTH_DIGITS: Final = 18
+# No header that we read has a longer name.
+_MAX_NAME_BYTES: Final = 100
+_TOKEN: Final = rb"[-!#$%&'*+.^_`|~0-9A-Za-z]+"
 # RFC 9112, 3. The target has the characters that Twisted accepts.
-_REQUEST_LINE: Final = re.compile(rb"([-!#$%&'*+.^_`|~0-9A-Za-z]+) ([\x21-\xb0]+) (HTTP/1\.[01])")
+_REQUEST_LINE: Final = re.compile(rb"(%b) ([\x21-\xb0]+) (HTTP/1\.[01])" % _TOKEN)
 
 # Values of headers by their `field_name`, as in Twisted's `Headers`.
 Fields = dict[bytes, list[bytes]]
@@ -102,6 +105,8 @@ class HeadParser:
         # NUL, LF and CR (RFC 9110, 5.5).
         if not separator or 0 in value or 10 in value or 13 in value:
             raise InvalidHead
+        if len(name) > _MAX_NAME_BYTES and re.fullmatch(_TOKEN, name):
+            return  # `field_name` would keep 10,000 such names in memory for ever.
         try:
             # A name has no spaces, so this also refuses a continued line (RFC 9112, 5.2).
             fields.setdefault(field_name(name), []).append(value.strip(b" \t"))

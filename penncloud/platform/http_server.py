@@ -160,6 +160,11 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
                 self._successor.dataReceived(self.clearLineBuffer())
             elif not self.line_mode:
                 self.rawDataReceived(self.clearLineBuffer())
+                self._limit_pipelined_data()
+            elif self._waitingForTransport:
+                # Further responses would pile up in memory. `resumeProducing` continues.
+                self._networkProducer.pauseProducing()
+                return
             elif requests == _REQUESTS_IN_A_ROW:
                 self._wait_for_turn()
                 return
@@ -170,6 +175,11 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
                     return
                 requests += 1
                 self._begin_request(head)
+
+    def _limit_pipelined_data(self) -> None:
+        # Twisted does not apply its limit to the data behind a body, or while the client does not read.
+        if sum(map(len, self._dataBuffer)) > self._optimisticEagerReadSize and not self._is_closing:
+            self._networkProducer.pauseProducing()
 
     def _wait_for_turn(self) -> None:
         self._networkProducer.pauseProducing()
@@ -243,6 +253,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         # Twisted would restore the timeout of the moment at which the body was complete, see
         # `pause_client`.
         self._savedTimeOut = self.site.timeOut
+        self._is_client_paused = False
         super().requestDone(request)
         self._update_silence()
 
@@ -271,6 +282,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         if not self._handlingRequest:
             self.setTimeout(self.site.timeOut)
         self.transport.resumeProducing()
+        self._limit_pipelined_data()
         self._update_silence()
 
     def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
@@ -302,6 +314,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         super().resumeProducing()
         if self._next_turn is not None:
             self._networkProducer.pauseProducing()
+        elif self._buffer and not self.requests:
+            self._wait_for_turn()
         self._update_silence()
 
     def loseConnection(self) -> None:

@@ -1,5 +1,7 @@
 """The parser of a request's head."""
 
+import tracemalloc
+
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.internet.testing import StringTransport
@@ -83,3 +85,11 @@ class HeadTests(SynchronousTestCase):
         for _ in range(2 * MAX_HEADERS):
             head, rest = parser.parse(b"\r\n" + GET + b"a: " + b"b" * 1000 + b"\r\n\r\nrest")
             self.assertEqual((head.method, rest), (b"GET", b"rest"))
+
+    def test_long_names_of_headers_do_not_stay_in_memory(self):
+        self.assertEqual(parse(GET + b"a" * 10_000 + b" : b\r\n\r\n"), 400)
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        for number in range(100):
+            self.assertIsInstance(parse(GET + b"%010000d: b\r\n\r\n" % number), Head)
+        self.assertLess(tracemalloc.get_traced_memory()[0], 500_000)

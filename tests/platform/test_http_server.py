@@ -115,6 +115,40 @@ class ClientSiteTests(SynchronousTestCase):
         self.assertEqual(transport.value().count(b"done"), 100)
         self.assertEqual(transport.producerState, "producing")
 
+    def test_pipelined_request_waits_until_the_client_reads_the_earlier_response(self) -> None:
+        transport = self.connect(GET * 2)
+        transport.protocol.pauseProducing()
+        self.root.requests[0].finish()
+        self.clock.advance(1)
+        self.assertEqual((len(self.root.requests), transport.producerState), (1, "paused"))
+        transport.protocol.resumeProducing()
+        self.clock.advance(0)
+        self.assertEqual((len(self.root.requests), transport.producerState), (2, "producing"))
+
+    def test_little_is_read_ahead_from_a_client_that_does_not_read(self) -> None:
+        transport = self.connect(GET)
+        transport.protocol.pauseProducing()
+        transport.protocol.dataReceived(GET * 1000)
+        self.assertEqual(transport.producerState, "paused")
+
+    def test_little_is_read_ahead_behind_requests_with_bodies(self) -> None:
+        transport = self.connect((POST + b"Content-Length: 1000\r\n\r\n" + bytes(1000)) * 30)
+        self.assertEqual(transport.producerState, "paused")
+        transport.protocol.resume_client()
+        self.assertEqual(transport.producerState, "paused")
+        for number in range(30):
+            self.root.requests[number].finish()
+        self.assertEqual(transport.producerState, "producing")
+
+    def test_connection_whose_last_body_was_not_read_makes_room(self) -> None:
+        idle = self.connect(POST + b"Content-Length: 5\r\n\r\n")
+        idle.protocol.pause_client()
+        idle.protocol.dataReceived(b"hello")
+        self.root.requests[0].finish()
+        self.connect(GET)
+        self.assertTrue(self.connect(GET).connected)
+        self.assertFalse(idle.connected)
+
     def test_silent_connections_make_room_for_new_ones(self) -> None:
         silent = self.connect(address="192.0.2.1")
         slow = self.connect(GET[:-2], address="192.0.2.2")
