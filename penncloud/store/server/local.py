@@ -8,8 +8,10 @@ loops that read rely on other requests running meanwhile.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from itertools import chain
+from typing import Any, Final, cast
 
+from msgspec.structs import astuple
 from twisted.internet.defer import Deferred
 
 from penncloud.platform import tracing
@@ -20,6 +22,9 @@ from penncloud.store.server.router import RequestRouter
 from penncloud.store.wire.messages import (
     Busy,
     Changed,
+    Error,
+    Malformed,
+    Mutate,
     Mutation,
     Read,
     Reply,
@@ -28,11 +33,13 @@ from penncloud.store.wire.messages import (
     Unwatch,
     Watch,
 )
+from penncloud.store.wire.requests import RequestDecoder, encode_request
 
 # Reads are answered at once for so long after the first one of a turn, and up to this number.
 TURN_S: Final = 0.002
 TURN_READS: Final = 100
 MAX_UNANSWERED: Final = 4096
+_WIRE_TYPES: Final = frozenset((bytes, int, type(None)))
 
 
 class LocalStorage:
@@ -74,6 +81,12 @@ class LocalStorage:
     def mutate(self, mutation: Mutation, request_id: RequestId) -> ReadResult:
         if len(self._unanswered) >= MAX_UNANSWERED:
             return Busy(RETRY_MS)
+        if not _has_wire_types(mutation):
+            # A text or a float in the log would damage the tablet, and a buffer could change later.
+            [decoded] = RequestDecoder().feed(encode_request(mutation))
+            if isinstance(decoded, Malformed):
+                return Error(decoded.code, decoded.text)
+            mutation = cast("Mutation", decoded)
         reply, respond = self._expect(mutation, self._clock.seconds())
         try:
             self.router.mutate(mutation, request_id, respond)
@@ -124,6 +137,13 @@ class LocalStorage:
         due, self._due = self._due, []
         for function, argument in due:
             function(argument)
+
+
+def _has_wire_types(mutation: Mutation) -> bool:
+    """Return whether all fields have types that the decoder of a connection could return."""
+    parts = mutation.operations if isinstance(mutation, Mutate) else (mutation,)
+    fields = chain((mutation.row,), *map(astuple, parts))
+    return _WIRE_TYPES.issuperset(map(type, fields))
 
 
 class LocalWatcher:

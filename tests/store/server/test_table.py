@@ -166,3 +166,16 @@ class LocalTableContract(StoredTableContract):
         for _ in range(3 * TURN_READS):
             await self.table.get(b"row", b"c")
         self.assertTrue(other.called)
+
+    async def test_stored_value_does_not_follow_the_buffer_of_its_caller(self):
+        value = bytearray(b"old")
+        await self.table.mutate(b"row", [PutCell(b"c", value)])
+        value[:] = b"new"
+        self.assertEqual((await self.table.get(b"row", b"c")).value, b"old")
+
+    async def test_text_in_place_of_bytes_does_not_reach_the_log(self):
+        await self.table.put(b"row", b"c", b"old")
+        for col, value in (b"c", "new"), ("c", b"new"):
+            with self.assertRaises(TypeError):
+                await self.table.put(b"row", col, value)
+        self.assertEqual((await self.table.get(b"row", b"c")).value, b"old")
