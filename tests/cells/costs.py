@@ -4,6 +4,7 @@
     python -m tests.cells.costs --show TEXT  prints the reads and the most frequent calls of some requests
 
 Each request is measured on a server that has not seen it, when it is repeated, and after a change.
+A read with an empty row asks for the stamps of the rows that follow it.
 """
 
 import argparse

@@ -6,6 +6,10 @@ from tests.cells.costs import RECORD, costs
 
 # Also downwards, so that a gain is recorded and not spent unnoticed.
 _ROOM = 0.15
+_ADVICE = """Everyday requests have other costs (+) than recorded (-).
+To see the reads and calls of one: python -m tests.cells.costs --show 'GET /mail'
+To record an intended change:      python -m tests.cells.costs
+ request, state | reads and writes | function calls"""
 
 
 class CostTests(SynchronousTestCase):
@@ -17,4 +21,4 @@ class CostTests(SynchronousTestCase):
             if (name, round_trips) != (cost.name, cost.round_trips) or not is_close:
                 differences += [f"-{line}", f"+{cost.line}"]
         if differences:
-            self.fail("\n".join(["See tests/cells/costs.py for these differences:", *differences]))
+            self.fail("\n".join([_ADVICE, *differences]))

@@ -9,6 +9,7 @@ from itertools import islice
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.locks import MAX_TIMEOUT_S
 from penncloud.services.cloud import find_row_kind
 from tests.cells.scenario import receive, world
 from tests.rights.rows import calendars, chat, contacts, files, mail
@@ -92,7 +93,7 @@ def _differences(warm, views, change):
 
 
 def _operations(feature):
-    """Yield row, thing and acting role. Of the ways to write the same kinds of cells, one is enough."""
+    """Yield request, thing, snapshot and change, once for each set of kinds of cells that is written."""
     seen, trial = set(), Servers(world().present)
     for section in feature.SECTIONS:
         thing = next(x for x in (*_THINGS[feature], *section.things) if x in section.things)
@@ -182,15 +183,19 @@ class WarmCacheTests(SynchronousTestCase):
     def test_passing_of_time(self):
         """A lock runs out, the day changes, and a share and a link expire. No job runs."""
         warm, views = Servers(world().present), _views((OWNER, STRANGER))
-        until = '"last_day": "2023-11-15"'
         for request in (
-            f'POST /api/v1/shares {{"path": "/Project", "recipient": "stranger", {until}}}',
-            f'POST /api/v1/links {{"path": "/mine.txt", {until}}}',
+            'POST /api/v1/shares {"path": "/Project", "recipient": "stranger", "last_day": "2023-11-14"}',
+            'POST /api/v1/links {"path": "/mine.txt", "last_day": "2023-11-15"}',
             f"LOCK /dav/ {LOCK}",
         ):
             _sending(OWNER, request)(warm)
-        for seconds in (10, 3600, 3600, _DAY_S):
-            self.check(warm, views, _waiting(seconds), f"{seconds} s later")
+        now = warm.cloud.environment.now
+        midnight = now() - now() % _DAY_S + _DAY_S
+        ends = {"lock": now() + MAX_TIMEOUT_S, "share": midnight, "link": midnight + _DAY_S}
+        for name, end in ends.items():
+            # The step is short. After a long one, logins change the users' rows, so nothing is reused.
+            warm.clock.advance(end - 1 - now())
+            self.check(warm, views, _waiting(2), f"end of the {name}")
 
     def test_endings_of_rights(self):
         end = partial(world().end_rights, crashes=True)

@@ -251,6 +251,16 @@ class ConnectedTests(ProxyCase):
         client.transport.resumeProducing()
         await client.has(LARGE)
 
+    async def test_pipelined_request_is_answered_after_a_large_response(self):
+        files = TestAuthority(self.mktemp()).issue("lb", "public")
+        await self.start(tls_cert=files.certificate, tls_key=files.key)
+        client = await self.client()
+        client.transport.startTLS(UnverifiedTls("public"))
+        client.send(get("/x") + get("/hi"))
+        _, response = await self.arrived.get()
+        response.callback(bytes(1_000_000))
+        self.assertEqual((await client.until(b"\r\n\r\nhi")).count(0), 1_000_000)
+
     async def test_used_connections_stay_within_the_balancers_limits(self):
         await self.start()
         for _ in range(5):
