@@ -167,7 +167,7 @@ class Installations:
         replace_file(target / BUILD_FILE, wheel.release.build.encode(), 0o644)
 
     def make_current(self, installation: Path) -> Path:
-        """Let the command `penncloud` be that of an installation, and return its lasting path."""
+        """Point the command `penncloud` at an installation, and return its permanent path."""
         _link(self.directory / "current", Path(installation.name))
         command = self.directory / "current/bin/penncloud"
         if any(self._first.glob("lib/python*/site-packages/__editable__*penncloud*")):

@@ -1,4 +1,4 @@
-"""What an upgrade writes down before it restarts a machine, so that it can go on or back after a crash.
+"""The journal of an upgrade, with which it can be continued or undone after a crash.
 
 The file is beside the installations, because it names programs that root runs, and the servers' user can
 write the data directory. Functions raise ConfigurationError and OSError.

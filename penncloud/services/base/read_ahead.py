@@ -57,7 +57,7 @@ class ReadAhead:
 
     @property
     def generation(self) -> int:
-        """How often it has forgotten."""
+        """A number that increases whenever the loaded cells are dropped."""
         self._usable()
         return self._generation
 

@@ -73,7 +73,7 @@ _T = TypeVar("_T")
 
 
 class RequestSite(Protocol):
-    """What a request needs of `site.WebSite`."""
+    """The part of `site.WebSite` that a request uses."""
 
     environment: Environment
     resource: Any

@@ -29,14 +29,14 @@ _V = TypeVar("_V")
 
 
 class Reading(Struct, eq=False):
-    """What a computation has depended on so far."""
+    """The rows that a computation has read so far, and the time until which its result is valid."""
 
     rows: dict[bytes, None] = {}  # an ordered set
     size_bytes: int = 0
     until: float = math.inf
 
     def add(self, rows: Iterable[bytes], size_bytes: int, until: float = math.inf) -> None:
-        # A task that the computation has started can go on for ever.
+        # Bounded, because a background task that the computation starts keeps adding rows.
         if len(self.rows) <= MAX_STAMP_ROWS:
             self.rows.update(dict.fromkeys(rows))
         self.size_bytes += size_bytes
@@ -48,7 +48,7 @@ class Reading(Struct, eq=False):
         try:
             result = await read
         except BaseException:
-            self.until = 0  # The caller may go on without this part.
+            self.until = 0  # If the caller catches the error, its result is incomplete.
             raise
         self.add((row,), sum([2 * len(x.value) + _OBJECT_BYTES for x in cells_of(result) if x]))
         return result
@@ -96,7 +96,7 @@ class RowCache(Generic[_K, _V]):
         return self._known.size_bytes
 
     async def get(self, key: _K, compute: Callable[[], Awaitable[_V]]) -> _V:
-        """Return `await compute()`, or after one round trip its earlier result, which nobody may change.
+        """Return `await compute()`, or its earlier result if no row has changed. Do not modify it.
 
         The result must follow from the key and from what `compute` reads through `Row` or another
         `RowCache`. For anything else, such as the clock, it calls `valid_until`. Errors are not kept.
@@ -126,7 +126,7 @@ class RowCache(Generic[_K, _V]):
         try:
             return await self._table.row_stamps(rows, deadline_s=_STAMPS_S) if rows else []
         except (Unavailable, StorageFailed):
-            # A function has its own deadlines, and may not need the row that does not answer.
+            # Compute again: the function may wait longer, or may not need the unavailable row.
             for key in keys:
                 self._known.discard(key)
             return [0] * len(rows)

@@ -1,4 +1,4 @@
-"""What listings tell about the shares and links of an owner.
+"""Summaries of an owner's shares and links, with which listings mark shared entries.
 
 Links are stored by their tokens, so a listing needs all of them. A few cost less than asking for a stamp.
 Many are kept, so that a client that goes through all folders reads them once.
