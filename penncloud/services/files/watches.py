@@ -9,6 +9,7 @@ rights are checked only if one of the recipient's shares has changed, or a group
 
 A change can be undone between two reads, after a client has seen it. So listeners are also called if a
 *cause* of a share has a new version: a grant that applies, its group, the owner, or the place of the entry.
+A second grant leaves no cell when it ends, so `Shares.unmount_if_ended` changes the ETag of the own files.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ from penncloud.services.base.records import Row
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.cells import NODES
-from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.files.tree.cells import NODES, TRASH
+from penncloud.services.files.tree.entries import ROOT, Entry
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import INLINE_GRANTS
@@ -236,11 +237,12 @@ class _User(_Watcher):
         if unknown := {x: owner for x, owner in self._mounts.items() if x not in self._shares}:
             found = await self._places.read_shared(unknown)
             self._shares |= dict.fromkeys(unknown, (None, math.inf))
+            self._causes |= {x: {owner, self._places.own.user} for x, owner in unknown.items()}
             for each, (place, entry) in found.items():
                 seen = place.seen(entry).etag, place.can_edit, place.denied
                 self._shares[each] = seen, place.access.next_expiry
                 self._causes[each] = {unknown[each], *(x.grantee for x in place.access.grants)}
-        self._causes = {x: self._causes[x] for x, (seen, _) in self._shares.items() if seen}
+        self._causes = {x: self._causes[x] for x in self._shares}
         # An expiry changes no row.
         self.read_soon(min((until for _, until in self._shares.values()), default=math.inf) - now())
 
@@ -254,15 +256,13 @@ class _Owner(_Watcher):
         self._has_groups = True
         # By id: the entry, and the versions of its causes by the name of the owner or of a grantee.
         self._states: dict[str, tuple[object, dict[str, object]]] = {}
-        self._paths: tuple[object, dict[str, list[int]]] = None, {}
+        self._paths: dict[str, tuple[object, dict[str, int]]] = {}  # see `_read_paths`
         super().__init__(trees, queue, [x.open(trees.table, name) for x in (FILE_ROWS, USER_ROWS)])
 
     async def read(self) -> None:
         trees, entry_ids, before = self._trees, list(self.recipients), self._states
-        entries, causes = await both(
-            trees.memory.shared_entries.read(trees.tree(self._name), entry_ids),
-            self._read_causes(entry_ids),
-        )
+        entries = await trees.memory.shared_entries.read(trees.tree(self._name), entry_ids)
+        causes = await self._read_causes({each: entries.get(each) for each in entry_ids})
         self._states = {each: (entries.get(each), causes[each]) for each in entry_ids}
         for each, state in self._states.items():
             if state != before.get(each):
@@ -279,10 +279,12 @@ class _Owner(_Watcher):
         for user in self.recipients.get(entry_id, ()):
             user.share_changed(entry_id, causes)
 
-    async def _read_causes(self, entry_ids: list[str]) -> dict[str, dict[str, object]]:
+    async def _read_causes(
+        self, entries: Mapping[str, Entry | None]
+    ) -> dict[str, dict[str, object]]:
         table, owner = self._trees.table, self._name
         grants = [each async for each in FILE_ROWS.open(table, owner).scan(INLINE_GRANTS)]
-        account, paths = await both(find_account(table, owner), self._read_paths(entry_ids))
+        account, paths = await both(find_account(table, owner), self._read_paths(entries))
         names = sorted({x.key[1][1:] for x in grants if x.key[1].startswith("@")})
         names += [] if account else [owner]
         self._has_groups = bool(names)
@@ -290,7 +292,7 @@ class _Owner(_Watcher):
         groups = {name: slot.version for name, slot in zip(names, slots, strict=True)}
         version = account.version if account else groups[owner]
         causes: dict[str, dict[str, object]] = {
-            each: {owner: (version, paths.get(each))} for each in entry_ids
+            each: {owner: (version, paths[each])} for each in entries
         }
         for grant in grants:
             entry_id, name = grant.key[0], grant.key[1].removeprefix("@")
@@ -298,18 +300,26 @@ class _Owner(_Watcher):
                 causes[entry_id][name] = grant.version, groups.get(name)
         return causes
 
-    async def _read_paths(self, entry_ids: list[str]) -> dict[str, list[int]]:
-        """Return the versions of the nodes that lead to each entry. They change only with the cell `tree`."""
+    async def _read_paths(self, entries: Mapping[str, Entry | None]) -> dict[str, dict[str, int]]:
+        """Return the versions of the nodes that lead to each entry, also to a deleted one.
+
+        Those of a folder change only with the cell `tree`, and those of a file also with its entry.
+        """
         tree = self._trees.tree(self._name)
-        basis = await tree.version(), entry_ids
-        if basis != self._paths[0]:
-            paths = {
-                entry.id: [NODES[entry.id], *(NODES[each] for each, _ in folder.path)]
-                for folder, entry in await Locator(tree).entries(entry_ids)
-            }
-            loaded = await tree.row.load([node for path in paths.values() for node in path])
-            self._paths = basis, {x: [loaded[node].version for node in paths[x]] for x in paths}
-        return self._paths[1]
+        version = await tree.version()
+        bases = {k: x and (version, 0 if x.is_folder else x.version) for k, x in entries.items()}
+        paths = {k: path for k, (was, path) in self._paths.items() if was and was == bases.get(k)}
+        reached = {each: each for each in entries if each not in paths}
+        while reached:
+            loaded = await tree.row.load([NODES[each] for each in sorted({*reached.values()})])
+            level, reached = reached, {}
+            for each, node_id in level.items():
+                node, path = loaded[NODES[node_id]], paths.setdefault(each, {})
+                path[node_id] = node.version
+                if node.value and node.value.parent not in (ROOT, TRASH, *path):
+                    reached[each] = node.value.parent
+        self._paths = {each: (bases[each], paths[each]) for each in entries}
+        return paths
 
     def fail(self) -> None:
         for user in [user for users in self.recipients.values() for user in users]:

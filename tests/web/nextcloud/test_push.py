@@ -178,6 +178,48 @@ class ChangeTests(PushCase):
         self.share("lab", is_group=True)
         self.check_undone(lambda x: (groups.remove if x else groups.add)("lab", "ann"))
 
+    def test_undone_second_grant_is_told(self):
+        self.do(self.cloud.groups.create("lab", members=["ann"]))
+        self.share(can_edit=False)
+        share = partial(self.shares.share, self.folder, "lab", can_edit=True, is_group=True)
+        self.check_undone(lambda x: share() if x else self.shares.unshare(self.folder.id, "lab"))
+
+    def test_undone_grant_to_a_reader_of_a_team_is_told(self):
+        self.do(self.cloud.groups.create("lab", members=["ann"]))
+        self.do(self.cloud.groups.update("lab", has_folder=True, readers=["ann"]))
+        folder = self.do(self.cloud.files.tree("lab").find(ROOT, "lab"))
+        shares = self.cloud.files.shares("lab")
+        share = partial(shares.share, folder, "ann", can_edit=True)
+        self.check_undone(lambda x: share() if x else shares.unshare(folder.id, "ann"))
+
+    def test_undone_joining_of_a_group_with_a_second_grant_is_told(self):
+        groups = self.cloud.groups
+        self.do(groups.create("lab"))
+        self.share(can_edit=False)
+        self.share("lab", is_group=True)
+        self.check_undone(lambda x: (groups.add if x else groups.remove)("lab", "ann"))
+
+    def test_undone_enabling_of_the_owner_is_told(self):
+        self.share()
+        self.do(self.cloud.accounts.set_enabled("bob", False))
+        self.check_undone(partial(self.cloud.accounts.set_enabled, "bob"))
+
+    def test_undone_deletion_and_restoring_of_a_shared_file_are_told(self):
+        home, trash_ids = self.cloud.files.home("bob"), []
+        file = self.do(home.create_file(self.folder.id, "a", b"1"))
+        self.do(self.shares.share(file, "ann", can_edit=False))
+
+        async def toggle(item, _=None):
+            if trash_ids:
+                await home.restore(trash_ids.pop())
+            else:
+                trash_ids.extend((await home.delete([item])).trash_ids)
+
+        for item in [Item(self.folder.id, "a")] * 2 + [Item(ROOT, "Plans")] * 2:
+            self.check_undone(partial(toggle, item))
+            self.do(toggle(item))
+            self.servers.clock.pump([0.5] * 8)
+
     def test_what_the_user_cannot_see_is_not_told(self):
         self.share()
         client = self.connect()

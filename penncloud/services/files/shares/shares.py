@@ -236,10 +236,14 @@ class Shares(Generic[Checked]):
 
     async def unmount_if_ended(self: Shares[Manage], entry_id: str, user: str) -> None:
         """Unmount a file or folder for a user, unless another grant or a membership still applies."""
-        if is_team_folder_id(entry_id) and user in await group_members(self._table, self._owner):
-            return
-        if not await self._grants.granted(FILES, self._owner, entry_id, user):
+        is_member = is_team_folder_id(entry_id) and (
+            user in await group_members(self._table, self._owner)
+        )
+        if not is_member and not await self._grants.granted(FILES, self._owner, entry_id, user):
             await self._unmount(entry_id, user)
+        elif await self._is_mounted(entry_id, recipient := self._tree_of(user)):
+            # The user's clients may have seen the right that has ended. The new ETag makes them sync.
+            await recipient.writable_row().mutate(add_to_sizes((await recipient.folder(ROOT), 0)))
 
     async def hand_over(self: Shares[Manage], heir: str, new_ids: Mapping[str, str]) -> None:
         """Point shares and links to the heir's copies. This can be repeated.
