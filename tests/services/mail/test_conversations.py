@@ -8,6 +8,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.services.mail.bulk_changes import MAX_SELECTED, BulkChange
 from penncloud.services.mail.conversations import lists as conversations
+from penncloud.services.mail.conversations.index import MESSAGES_PER_STEP
 from penncloud.services.mail.conversations.lists import NotGroupedYet
 from penncloud.services.mail.mailbox.additions import MAX_ADDED, NewEntry
 from penncloud.services.mail.mailbox.cells import CHANGES, FLAGGED, SEEN
@@ -15,6 +16,8 @@ from penncloud.services.mail.message.summary import Summary
 from penncloud.store.table import Unavailable
 from tests.harness.clouds import cloud_on
 from tests.harness.costs import CountingTable
+from tests.harness.memory_table import READS
+from tests.harness.slices import Slices
 from tests.services.mail.world import START_S, MailWorld
 
 FOLDERS = ("inbox", "archive", "sent", "trash")
@@ -140,6 +143,17 @@ class ListTests(ConversationsCase):
         self.assertTrue(dict(self.world.table.rows()[b"mail-index/bob"]) == before)
         await self.world.run_jobs(0)
         self.assertEqual(len(await self.rows()), 10)
+
+    async def test_job_gives_way_within_its_steps(self):
+        await self.add(*range(100))
+        await self.page()
+        await self.box.editor.move("inbox", range(1, 101), "archive")
+        slices, table = Slices(self.world.environment), self.world.table
+        table.after(READS, lambda _, answer: slices.count(len(getattr(answer, "cells", ()))))
+        self.use(cloud_on(table, slices.environment).mail)
+        await self.conversations.group_more()
+        self.assertLessEqual(slices.longest, MESSAGES_PER_STEP + 2 * Slices.ITEMS)
+        await self.check_all()
 
     async def test_upkeep_continues_an_index_but_begins_none(self):
         self.patch(conversations, "MAX_GROUPED_AT_ONCE", 5)

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.long_work import Pace, chunks
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import (
     HEX,
@@ -55,6 +55,7 @@ _OPERATIONS: Final = 250
 _PER_MOVED: Final = 5
 _PER_MARKED: Final = 2
 MESSAGES_PER_STEP: Final = _OPERATIONS // _PER_MOVED
+_MESSAGES_PER_SLICE: Final = 10
 # Columns with these digits are in the opposite order. Several ranges can be read together only forwards.
 _INVERTED: Final = bytes.maketrans(b"0123456789abcdef", b"fedcba9876543210")
 
@@ -173,9 +174,15 @@ class _Step:
 
     version: int
     last_uids: dict[str, int]
+    pace: Pace
     messages: dict[_Key, _Indexed | None] = field(factory=dict)
     room: int = _OPERATIONS
     threads: set[str] = field(factory=set)  # of these messages
+
+    async def give_way(self) -> None:
+        """A full step takes several times as long as a small request. One for a new mail never waits."""
+        if len(self.messages) > _MESSAGES_PER_SLICE:
+            await self.pace.step()
 
 
 class _TooManyChanges(Exception):
@@ -262,13 +269,11 @@ class ConversationIndex:
             new, operations = await self._clear(folders)
         else:
             last_uids = {each.folder.id: old.last_uids.get(each.folder.id, 0) for each in folders}
-            step = _Step(old.version, last_uids)
+            step = _Step(old.version, last_uids, Pace(self._mailbox.environment))
             try:
                 log = await CHANGES.read(self._mailbox.row, old.version, MESSAGES_PER_STEP)
                 if log.more and room is not None:
-                    ahead = await CHANGES.read(self._mailbox.row, old.version, PAGE_CELLS)
-                    if sum([_room_for(each.value) for each in ahead]) > room:
-                        raise _TooManyChanges
+                    await self._check_room(log, room)
             except LogExpired:
                 new = Progress()
             else:
@@ -282,6 +287,17 @@ class ConversationIndex:
             if threads is not None:
                 self._steps[state.version] = result.version, threads
         return is_complete
+
+    async def _check_room(self, log: Records[int, Change], room: int) -> None:
+        """Raise _TooManyChanges if this page of the log and the next few need more room."""
+        for number in range(PAGE_CELLS // MESSAGES_PER_STEP):
+            if number:
+                log = await CHANGES.read(self._mailbox.row, log[-1].key, MESSAGES_PER_STEP)
+            for each in log:
+                if (room := room - _room_for(each.value)) < 0:
+                    raise _TooManyChanges
+            if not log.more:
+                return
 
     async def _clear(self, folders: Sequence[FolderStatus]) -> tuple[Progress, list[SubOperation]]:
         """Return the deletion of some cells, and after the last ones the progress of an empty index."""
@@ -337,6 +353,7 @@ class ConversationIndex:
         operations: list[SubOperation] = []
         # By thread and folder: messages as they were indexed with -1, and as they are with 1.
         terms: dict[tuple[str, str], list[tuple[_Indexed, int]]] = defaultdict(list)
+        await step.give_way()
         columns = [_INDEXED[key] for key in messages]
         found = await self._row.get_many(columns)
         for ((folder_id, _), new), column, old in zip(
@@ -348,17 +365,19 @@ class ConversationIndex:
                 for each, sign in ((old, -1), (new, 1)):
                     if each is not None:
                         terms[each.thread, folder_id].append((each, sign))
+        await step.give_way()
         threads = await self.parts(list({thread: None for thread, _ in terms}))
-        for changed in await gather(
-            self._change_part(
-                thread, folder_id, threads[thread].setdefault(folder_id, Part()), each
-            )
-            for (thread, folder_id), each in terms.items()
-        ):
-            operations += changed
+        for some in chunks(terms.items(), _MESSAGES_PER_SLICE):
+            await step.give_way()
+            for changed in await gather(
+                self._change_part(thread, name, threads[thread].setdefault(name, Part()), each)
+                for (thread, name), each in some
+            ):
+                operations += changed
         for thread, parts in threads.items():
             remaining = {folder_id: part for folder_id, part in parts.items() if part.messages}
             operations.append(_put_or_delete(_PARTS[thread], remaining or None))
+        await step.give_way()
         return operations
 
     async def _change_part(

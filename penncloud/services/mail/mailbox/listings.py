@@ -272,6 +272,8 @@ async def _update(
         return evolve(known, version=max(known.version, status.mailbox_version))
     if not known.uids or known.modseq > modseq:
         return None
+    if len(known.uids) > 2 * status.messages:
+        return None  # Reading what is left takes less time than following the deletions.
     environment, folder_id = mailbox.environment, status.folder.id
     changes = await mailbox.changes(folder_id, known.version, at_most=at_most)
     deleted, changed = [

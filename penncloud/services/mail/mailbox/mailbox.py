@@ -475,9 +475,10 @@ class Mailbox(Generic[Checked]):
         deleted: set[int] = set()
         sizes: dict[int, int] = {}
         latest, count, is_complete = since, 0, True
+        page_size = PAGE_CELLS if at_most is None else min(at_most + 1, PAGE_CELLS)
         while True:
             try:
-                async for logged in CHANGES.follow(self.row, latest):
+                async for logged in CHANGES.follow(self.row, latest, page_size):
                     count += 1
                     if at_most is not None and count > at_most:
                         return Changes(frozenset(), frozenset(), since, is_complete=False)
