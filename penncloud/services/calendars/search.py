@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import tzinfo
 from itertools import islice, repeat
@@ -23,7 +23,7 @@ from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.view import CalendarView, Item, event_url
-from penncloud.services.calendars.word_index import MAX_HITS, hits, texts_of
+from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
 
 EVENT: Final = ResultKind("event", "Events", "calendar")
@@ -31,6 +31,8 @@ _MAX_CHECKED: Final = 200  # objects that one page reads
 _MAX_TEXT_CHARACTERS: Final = 20_000
 # If one word is in fewer events, reading these is faster than looking up the other words.
 _FEW_HITS: Final = 16
+# If each word is in so many events, the nearest are looked up by time.
+_MANY_HITS: Final = 100
 _KEPT_BYTES: Final = 4 * 1024 * 1024
 _HIT_BYTES: Final = 200
 # For the order, time passes in such steps. So the suggestions and pages of a search can share it.
@@ -39,11 +41,18 @@ _KEPT_S: Final = 300
 
 @frozen
 class _Candidates:
-    """The objects of one calendar that may match, by their distance from now."""
+    """The objects of one calendar that may match, by their distance from now.
+
+    `are_first`: a lookup of more may find others, which follow these.
+    """
 
     distances: Sequence[float]
     names: Sequence[str]
     is_complete: bool
+    are_first: bool
+
+    def lacks(self, wanted: int) -> bool:
+        return self.are_first and len(self.names) < wanted
 
 
 class EventSearch:
@@ -61,13 +70,18 @@ class EventSearch:
         views = [each.require(Read) for each in seen if each.can_read and each.collection.count]
         now = self._common.environment.now()
         valid_until(0)  # Each result has its next occurrence.
-        found = await gather_limited(
-            8, (self._candidates(view, ranges, now - now % _KEPT_S) for view in views)
-        )
-        position, results = int(after or 0), list[Result]()
-        ordered = heapq.merge(*(zip(x.distances, repeat(i), x.names) for i, x in enumerate(found)))
-        following = islice(ordered, position, position + _MAX_CHECKED)
-        while some := [each[1:] for each in islice(following, limit - len(results))]:
+        position, results, found = int(after or 0), list[Result](), list[_Candidates]()
+        end, ordered_at = position + _MAX_CHECKED, now - now % _KEPT_S
+        ordered: Iterator[tuple[float, int, str]] = iter(())
+        while position < (stop := min(end, position + limit - len(results))):
+            # One more tells whether a page follows.
+            if not found or any(each.lacks(stop + 1) for each in found):
+                lookups = (self._candidates(view, ranges, ordered_at, stop + 1) for view in views)
+                found = await gather_limited(8, lookups)
+                lists = (zip(x.distances, repeat(i), x.names) for i, x in enumerate(found))
+                ordered = islice(heapq.merge(*lists), position, None)
+            if not (some := [each[1:] for each in islice(ordered, stop - position)]):
+                break
             items = await _read(views, some)
             for number, name in some:
                 item = items.get((number, name))
@@ -80,11 +94,12 @@ class EventSearch:
         return Found(results, has_more, str(position) if has_more else "", note)
 
     async def _candidates(
-        self, view: CalendarView[Read], ranges: tuple[TermRange, ...], now: float
+        self, view: CalendarView[Read], ranges: tuple[TermRange, ...], now: float, wanted: int
     ) -> _Candidates:
         key, version = (view.user, view.key, ranges), (view.collection.id, view.token, now)
-        if (found := self._kept.get(key, version)) is None:
-            found = await _look_up(view, ranges, now)
+        found = self._kept.get(key, version)
+        if found is None or found.lacks(wanted):
+            found = await _look_up(view, ranges, now, wanted)
             texts = [*found.names, *(each.start + each.stop for each in ranges)]
             size_bytes = _HIT_BYTES * len(texts) + sum(map(len, texts))
             self._kept.put(key, found, version, size_bytes=size_bytes)
@@ -92,15 +107,37 @@ class EventSearch:
 
 
 async def _look_up(
-    view: CalendarView[Read], ranges: Sequence[TermRange], now: float
+    view: CalendarView[Read], ranges: Sequence[TermRange], now: float, wanted: int
 ) -> _Candidates:
-    for limit in (_FEW_HITS, MAX_HITS) if len(ranges) > 1 else (MAX_HITS,):
-        found = await gather(hits(view.stored(), x, now, view.user, limit) for x in ranges)
-        if complete := [names for names, is_complete in found if is_complete]:
-            break
+    for limit in (_FEW_HITS, _MANY_HITS) if len(ranges) > 1 else (_MANY_HITS,):
+        found, is_complete = await _with_all(view, ranges, now, limit)
+        if is_complete:
+            return _ordered(found)
+    near = await nearest(view.stored(), ranges, now, view.user, wanted)
+    if len(near) >= wanted:
+        return _ordered(near, are_first=True)
+    found, is_complete = await _with_all(view, ranges, now, MAX_HITS)
+    # Earlier pages have counted the nearest ones, so these keep their positions.
+    last = max(zip(near.values(), near, strict=True), default=(-inf, ""))
+    later = {name: distance for name, distance in found.items() if (distance, name) > last}
+    return _ordered(near | later, is_complete=is_complete)
+
+
+async def _with_all(
+    view: CalendarView[Read], ranges: Sequence[TermRange], now: float, limit: int
+) -> tuple[dict[str, float], bool]:
+    """Return `hits` for all ranges together. Those with `limit` hits are left to the check of each object."""
+    found = await gather(hits(view.stored(), x, now, view.user, limit) for x in ranges)
+    complete = [names for names, is_complete in found if is_complete]
     first, *others = complete or [found[0][0]]
-    names = sorted(sorted(set(first).intersection(*others)), key=first.__getitem__)
-    return _Candidates([first[name] for name in names], names, bool(complete))
+    return {name: first[name] for name in set(first).intersection(*others)}, bool(complete)
+
+
+def _ordered(
+    distances: Mapping[str, float], *, is_complete: bool = True, are_first: bool = False
+) -> _Candidates:
+    names = sorted(sorted(distances), key=distances.__getitem__)
+    return _Candidates([distances[name] for name in names], names, is_complete, are_first)
 
 
 async def _read(

@@ -98,8 +98,7 @@ async def candidates(
     if not contents.collection.count or start_s > end_s:
         return found, lacks_days
     low_s, high_s = start_s - DAY_S, end_s + DAY_S  # for floating times
-    ranges = [(_key(x, low_s - most_s), _key(x, high_s) + "~") for x, most_s in _CLASSES.items()]
-    ranges.append((_key(_LONGEST, low_s), _ANY_DAY + "~"))
+    ranges = _ranges(low_s, high_s, _ANY_DAY)
     day_ranges, days_beside = _anniversaries(start_s, end_s, zone)
     async for key, name, span in contents.index_ranges(_SPAN, ranges + day_ranges):
         lacks_days |= key == _ENDLESS
@@ -113,6 +112,22 @@ async def candidates(
         if not span.is_exact or overlaps(first_s, last_s, start_s, end_s):
             found[name] = span.is_exact
     return found, lacks_days
+
+
+async def spanning(contents: Contents, low_s: float, high_s: float, limit: int) -> list[str] | None:
+    """Return the objects that begin before the end of a range, and end after its start; None if too many."""
+    names, count = [], 0
+    async for _, name, span in contents.index_ranges(_SPAN, _ranges(low_s, high_s, _ENDLESS)):
+        if (count := count + 1) > limit:
+            return None
+        if span.start_s <= high_s and span.end_s >= low_s:
+            names.append(name)
+    return names
+
+
+def _ranges(low_s: float, high_s: float, last_key: str) -> list[tuple[str, str]]:
+    ranges = [(_key(x, low_s - most_s), _key(x, high_s) + "~") for x, most_s in _CLASSES.items()]
+    return [*ranges, (_key(_LONGEST, low_s), last_key + "~")]
 
 
 async def add_days(collections: Collections, collection: Collection) -> None:

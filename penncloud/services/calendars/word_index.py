@@ -1,16 +1,23 @@
-"""The index of a calendar by words. Each entry has the time of its object, by which results are ordered."""
+"""The index of a calendar by words. Each entry has the time of its object, by which results are ordered.
+
+The entries of a word are in the order of their objects' names. So `hits` reads all of them. For a common
+word, `nearest` asks the index by time which objects are near, and reads only their entries.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import json_of
 from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.base.text_index.words import indexed_words
 from penncloud.services.calendars.ical.fields import written_address
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.times import DAY_S
+from penncloud.services.calendars.time_index import spanning
 from penncloud.services.collections.contents import Contents
 from penncloud.services.formats.folding import fold
 
@@ -19,7 +26,15 @@ MAX_HITS: Final = 2000
 _PREFIX: Final = "w/"
 _MAX_WORD_CHARACTERS: Final = 40
 _MAX_TEXT_CHARACTERS: Final = 4000
-_SPAN: Final = json_of(tuple[float | None, float | None, str])  # None is infinite
+# Beyond these, `nearest` would read about as much as `hits`.
+_MAX_NEAR_WORDS: Final = 6
+_MAX_NEAR_OBJECTS: Final = 300
+_FIRST_NAMES: Final = 32
+_NEAR_DAYS: Final = (7, 30, 120, 500)
+
+# The start and end of an object, where None is infinite, and who has made it private.
+_Span = tuple[float | None, float | None, str]
+_SPAN: Final = json_of(tuple[float | None, float | None, str])
 
 
 def texts_of(content: CalendarObject) -> Iterator[str]:
@@ -43,18 +58,90 @@ async def hits(
     contents: Contents, terms: TermRange, now: float, user: str, limit: int
 ) -> tuple[dict[str, float], bool]:
     """Return the objects with one of the terms, each with its distance from now, and whether that is all."""
+    found: dict[str, float] = {}
+    count = 0
+    async for _, name, span in contents.index_ranges(_SPAN, [_keys(terms)], limit):
+        if _is_visible(contents, span, user):
+            found[name] = _distance(span, now)
+            if (count := count + 1) == limit:
+                return found, False
+    return found, True
+
+
+async def nearest(
+    contents: Contents, ranges: Sequence[TermRange], now: float, user: str, wanted: int
+) -> dict[str, float]:
+    """Return the first objects by distance and name that have a term of each range, with their distances.
+
+    If they are fewer than `wanted`, the others take many reads.
+    """
+    words = await gather(_words(contents, each) for each in ranges)
+    if not all(words) or sum(map(len, words)) > _MAX_NEAR_WORDS:
+        return {}
+    running = await _running(contents, words, now, user)
+    if len(running) >= wanted:
+        return running
+    found: dict[str, float] = {}
+    checked: set[str] = set()
+    reached_s = -1.0
+    for distance_s in (days * DAY_S for days in _NEAR_DAYS):
+        # The index by time has whole seconds.
+        around = now - distance_s - 1, now + distance_s + 1
+        if (names := await spanning(contents, *around, _MAX_NEAR_OBJECTS)) is None:
+            break
+        found |= await _with_words(contents, words, sorted({*names} - checked), now, user)
+        checked, reached_s = {*names}, distance_s
+        if sum(each <= reached_s for each in found.values()) >= wanted:
+            break
+    return running | {name: each for name, each in found.items() if each <= reached_s}
+
+
+async def _running(
+    contents: Contents, words: Sequence[Sequence[str]], now: float, user: str
+) -> dict[str, float]:
+    """Return the first matches by name that have begun and not ended. All birthdays are such objects."""
+    pages = await gather(contents.index_after(key + "\0", "", _FIRST_NAMES) for key in words[0])
+    names = sorted({name for page in pages for name, _, _ in page})[:_FIRST_NAMES]
+    found = await _with_words(contents, words, names, now, user)
+    return {name: distance for name, distance in found.items() if not distance}
+
+
+async def _words(contents: Contents, terms: TermRange) -> list[str]:
+    """Return the keys of the words in a range, or none if they are many."""
+    (start, stop), keys = _keys(terms), list[str]()
+    while start < stop and (key := await contents.first_key(start, stop)):
+        if len(keys) == _MAX_NEAR_WORDS:
+            return []
+        keys.append(key)
+        start = key + "\1"
+    return keys
+
+
+async def _with_words(
+    contents: Contents, words: Sequence[Sequence[str]], names: Sequence[str], now: float, user: str
+) -> dict[str, float]:
+    """Return the distances of those of some objects that have a word of each list."""
+    spans: dict[str, _Span] = {}
+    for keys in words:
+        read = await gather(contents.index_values(_SPAN, key, names) for key in keys)
+        spans = {name: span for each in read for name, span in each.items()}
+        names = list(spans)
+    return {name: _distance(x, now) for name, x in spans.items() if _is_visible(contents, x, user)}
+
+
+def _keys(terms: TermRange) -> tuple[str, str]:
     start = terms.start[:_MAX_WORD_CHARACTERS]
     stop = terms.stop if start == terms.start else start
     # The name of the object follows the key after a NUL, so "\1" ends the entries of exactly one word.
     stop = start + "\1" if stop in (start, start + "\0") else stop
-    found: dict[str, float] = {}
-    count = 0
-    ranges = [(_PREFIX + start, _PREFIX + stop)]
-    async for _, name, span in contents.index_ranges(_SPAN, ranges, limit):
-        first_s, last_s, author = span
-        if author not in ("", user) and user != contents.collection.owner:
-            continue  # Even a link to more results would tell that a private event has the word.
-        found[name] = max((first_s or now) - now, now - (last_s or now), 0)
-        if (count := count + 1) == limit:
-            return found, False
-    return found, True
+    return _PREFIX + start, _PREFIX + stop
+
+
+def _is_visible(contents: Contents, span: _Span, user: str) -> bool:
+    """Even a link to more results would tell that a private event has the word."""
+    return span[2] in ("", user) or user == contents.collection.owner
+
+
+def _distance(span: _Span, now: float) -> float:
+    first_s, last_s, _ = span
+    return max((first_s or now) - now, now - (last_s or now), 0)

@@ -110,6 +110,11 @@ class Contents:
         parts = ((each.removeprefix(prefix).partition("\0"), value) for each, value in found)
         return [(key, name, value) for (key, _, name), value in parts]
 
+    async def first_key(self, start: str, stop: str) -> str:
+        """Return the first key that `index` would yield, or an empty text."""
+        found = await self._row.first(INDEX.under(self.collection.id).since(start).before(stop))
+        return "" if found is None else found.key.partition("\0")[0]
+
     async def index_values(self, codec: Codec[_V], key: str, names: Sequence[str]) -> dict[str, _V]:
         """Return the values that some objects have for a key of the index, by their names."""
         index, names = INDEX.under(self.collection.id), list(filter(is_name, names))
