@@ -70,6 +70,9 @@ _MAX_SEGMENTS: Final = 3
 _MAX_GARBAGE: Final = 0.2
 # Smaller blocks take less time than the way to a thread.
 _THREAD_BYTES: Final = 16 * 1024
+# An index gets blocks of this size while it has few. Then it gets large ones, which keep its state short.
+_SMALL_BLOCK_BYTES: Final = 6 * 1024
+_FEW_BLOCKS: Final = 256
 
 
 class ListedSegment(Segment, frozen=True):
@@ -111,6 +114,7 @@ class TextIndex:
     """The index in a row whose kind includes `INDEX_CELLS`. Its other cells must not begin with `2-`.
 
     With smaller `block_bytes`, a search reads less of each segment, and the state becomes longer.
+    Without it, the size follows that of the index.
     """
 
     def __init__(self, row: Row, environment: Environment, *, block_bytes: int = 0) -> None:
@@ -118,7 +122,13 @@ class TextIndex:
         self._environment = environment
         self._row = row
         self._segments = SegmentReader(row, environment)
-        self._merger = SegmentMerger(row, environment, block_bytes)
+
+    def _new_block_bytes(self, state: State) -> int:
+        has_few = sum(len(each.first_terms) for each in state.segments) < _FEW_BLOCKS
+        return self._block_bytes or (_SMALL_BLOCK_BYTES if has_few else 0)
+
+    def _merger(self, state: State) -> SegmentMerger:
+        return SegmentMerger(self._row, self._environment, self._new_block_bytes(state))
 
     async def read_state(self) -> State:
         stored = await self._row.read(INDEX_STATE)
@@ -142,7 +152,8 @@ class TextIndex:
             id_, ordered = new_segment_id(self._environment), sorted(documents, reverse=True)
             terms = [documents[each] for each in ordered]
             await writer.add(encode_documents(id_, ordered))
-            cells = await self._environment.run_in_thread(_encode, id_, terms, self._block_bytes)
+            block_bytes = self._new_block_bytes(state)
+            cells = await self._environment.run_in_thread(_encode, id_, terms, block_bytes)
             await writer.add(cells)
             segments.append(_listed(id_, ordered, first_terms(cells)))
         new = replace(state, segments=segments, progress=progress, removed=state.removed + removed)
@@ -151,21 +162,22 @@ class TextIndex:
     async def clear(self, state: State, progress: str = "") -> None:
         """Remove all documents. Raises Conflict if the state has changed."""
         await self._row.mutate(_put(State(progress=progress, version=state.version)))
-        await self._merger.delete(state.segments)
+        await self._merger(state).delete(state.segments)
 
     async def tidy(self, existing: Existing) -> None:
         """Merge small segments, and drop the documents that `existing` does not return. Call it in a job."""
         state = await self.read_state()
+        merger = self._merger(state)
         if state.removed > _MAX_GARBAGE * sum(each.documents for each in state.segments):
             for each in state.segments:
                 removed = state.removed if each is state.segments[-1] else 0
-                await self._merger.merge([each], existing, partial(self._replace, [each], removed))
+                await merger.merge([each], existing, partial(self._replace, [each], removed))
             state = await self.read_state()
         while chosen := segments_to_merge(state.segments, _MAX_SEGMENTS):
-            if not await self._merger.merge(chosen, existing, partial(self._replace, chosen, 0)):
+            if not await merger.merge(chosen, existing, partial(self._replace, chosen, 0)):
                 return
             state = await self.read_state()
-        await self._merger.delete_abandoned(INDEX_STATE.if_version(state.version), state.segments)
+        await merger.delete_abandoned(INDEX_STATE.if_version(state.version), state.segments)
 
     @retry_on_conflict
     async def _replace(self, old: Sequence[Segment], removed: int, merged: Merged) -> bool:
