@@ -22,10 +22,11 @@ from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.jobs.runner import JobRunner
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.notifications import Notifications
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.search import Search
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.administration import UserAdministration
+from penncloud.services.identity.administration import MAX_KEPT_BYTES, UserAdministration
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
@@ -142,6 +143,7 @@ class Common:
             self.people,
             self.ways_in,
             self.revocations,
+            RowCache(table, MAX_KEPT_BYTES, environment.now),
         )
         owners = partial(next_owners, table)
         migrator = Migrator(table, environment.now, self.jobs, self.migrations, owners, directory)

@@ -286,6 +286,25 @@ class AdministrationTests(CostCase):
     async def test_costs(self):
         await self.check_costs(12, 60)
 
+    async def test_pages_take_few_requests_for_further_rows(self):
+        for module in (_addresses, _users):
+            self.patch(module, "PER_PAGE", 50)
+        costs = []
+        for numbers in (range(12), range(12, 28)):
+            for number in numbers:
+                await self.add(number)
+            for _ in range(3):
+                await self.send("GET", "/admin/users")
+            await self.cloud.files.home("user001").create_file(ROOT, str(numbers), bytes(111))
+            shown = {"users": f"{111 * (len(costs) + 1)}", "addresses": f"alias{numbers[-1]:03}"}
+            costs.append({})
+            for page, text in shown.items():
+                self.table.cost.clear()
+                self.assertRegex(await self.send("GET", f"/admin/{page}"), rf">{text}\b")
+                costs[-1][page] = self.table.cost["requests"]
+        # One request reads the groups of eight users.
+        self.assertEqual(costs[1], costs[0] | {"users": costs[0]["users"] + 2})
+
     async def test_deletions(self):
         deletions, costs = self.cloud.deletions, []
         await self.cloud.accounts.create("zoe", PASSWORD)

@@ -8,26 +8,30 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.audit.log import AuditLog
-from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import (
+    ACCOUNT,
     ADMIN,
     Account,
     Accounts,
     NoSuchAccount,
+    account_in,
     check_not_foreign,
     is_valid_name,
 )
+from penncloud.services.identity.credentials import LAST_LOGIN
 from penncloud.services.identity.groups import BadGroup, GroupChanges, Groups, NoSuchGroup
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.authentication import Authenticator
@@ -37,9 +41,10 @@ from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import Person, ProfileChange, check_full_name
 from penncloud.services.identity.quotas import Quotas, Usage
-from penncloud.services.identity.rows import Group
+from penncloud.services.identity.rows import USER_ROWS, Group
 from penncloud.store.table import Table
 
+MAX_KEPT_BYTES: Final = 4 * 1024 * 1024
 _CONCURRENT_READS: Final = 50
 _NAMES_IN_ENTRY: Final = 50
 
@@ -169,30 +174,39 @@ class UserAdministration:
     _people: People
     _ways_in: WaysIn
     _revocations: Revocations
+    _kept: RowCache[tuple[str, int], UserDetails | None]  # by name and default quota
 
     async def user(self, name: str) -> UserDetails:
         """Raises NoSuchAccount."""
-        found = None
-        if is_valid_name(name):
-            found = await self._read(await self._people.get(name), await self._groups.of(name))
+        found = await self._read(name, await self._quotas.default_quota())
         if found is None:
             raise NoSuchAccount(f"There is no account {name}.")
-        return found
+        return evolve(
+            found, person=await self._people.get(name), groups=await self._groups.of(name)
+        )
 
     async def users(self, names: Sequence[str]) -> list[UserDetails]:
         """Return those of the accounts that exist."""
         groups_of = await self._groups.of_each(names)
         people = await self._people.get_many(names, must_be_exact=True)
-        reads = (self._read(people[name], groups_of[name]) for name in names)
-        return list(filter(None, await gather_limited(_CONCURRENT_READS, reads)))
+        quota, found = await self._quotas.default_quota(), list[UserDetails]()
+        for some in chunks(names, _CONCURRENT_READS):
+            reads = {(name, quota): partial(self._read, name, quota) for name in some}
+            for each in filter(None, await self._kept.get_many(reads)):
+                name = each.account.name
+                found.append(evolve(each, person=people[name], groups=groups_of[name]))
+        return found
 
-    async def _read(self, person: Person, groups: list[str]) -> UserDetails | None:
-        name = person.name
-        account = await self._accounts.get(name)
-        if account is None:
+    async def _read(self, name: str, default_quota: int) -> UserDetails | None:
+        """Return a user without groups and profile, which lists read for all users together."""
+        if not is_valid_name(name):
             return None
-        last_login = await self._accounts.last_login(name)
-        return UserDetails(account, last_login, groups, await self._quotas.usage(name), person)
+        stored, login = await USER_ROWS.open(self._table, name).read_many((ACCOUNT, LAST_LOGIN))
+        if (account := account_in(name, stored)) is None:
+            return None
+        quota = default_quota if account.quota is None else account.quota
+        usage = await self._quotas.usage_within(name, quota)
+        return UserDetails(account, login.value_or(0.0), [], usage, Person(name))
 
     async def create_user(self, actor: str, name: str, password: str, full_name: str = "") -> None:
         """The password can be a common one, see `password_warning`. Raises BadProfile."""

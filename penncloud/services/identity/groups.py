@@ -13,6 +13,7 @@ from typing import Final, TypedDict, Unpack
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import JobKind, Jobs
@@ -35,6 +36,7 @@ from penncloud.store.table import (
     Table,
     Unavailable,
 )
+from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 
 MEMBERSHIP_ROWS: Final = RowKind(
     "memberships",
@@ -155,7 +157,7 @@ class Groups:
     async def of_each(self, users: Sequence[str]) -> dict[str, list[str]]:
         """Return `of` for some users. Each group is read once."""
         if len(users) <= _MAX_LOOKED_UP and await self._migrations.is_done(INDEX_MEMBERSHIPS):
-            indexed = await gather(self._index.keys(_GROUPS_OF_USERS.under(user)) for user in users)
+            indexed = await gather(map(self._indexed_groups, chunks(users, MAX_GET_RANGES)))
             groups = await self.find_all(sorted({name for names in indexed for name in names}))
         else:
             groups = await self.all()  # Servers of version 0.3 do not write the index.
@@ -164,6 +166,18 @@ class Groups:
             for user in found.keys() & group.members:
                 found[user].append(group.name)
         return found
+
+    async def _indexed_groups(self, users: Sequence[str]) -> list[str]:
+        """Return the groups that the index has for any of a few users, mostly with one read."""
+        spans = [_GROUPS_OF_USERS.under(user) for user in users]
+        if len(spans) == 1:
+            return await self._index.keys(spans[0])
+        loaded = await self._index.load((), [x.first(MAX_SCAN_CELLS // len(spans)) for x in spans])
+        names: list[str] = []
+        for span in spans:
+            page = loaded.page(span)
+            names += await self._index.keys(span) if page.more else page.keys()
+        return names
 
     async def candidates(self, user: str) -> list[str]:
         """Like `of`, but without reading the groups. So it can include some that the user has just left."""

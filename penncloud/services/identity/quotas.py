@@ -123,6 +123,13 @@ class Quotas:
         parts, quota = await both(self._parts(owner), self.quota(owner))
         return self._usage(parts, quota)
 
+    async def usage_within(self, owner: str, quota: int) -> Usage:
+        """Return `usage` for a caller who knows the owner's `quota`."""
+        return self._usage(await self._parts(owner), quota)
+
+    async def default_quota(self) -> int:
+        return await self._settings.default_quota_bytes()
+
     async def room(self, owner: str) -> Usage:
         """Return the usage, to decide what fits. Without a quota its parts are not read, and are 0."""
         quota = await self.quota(owner)
