@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import contextlib
 import zlib
+from random import Random
 from unicodedata import normalize
 
 from attrs import evolve
 
+from penncloud.services.base.migrations import DataVersion
+from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry
+from penncloud.services.files.tree.changes import KEPT_RECORDS
+from penncloud.services.files.tree.entries import ROOT, FilesError, Item, NoSuchEntry
 from penncloud.services.files.tree.index import Order
 from tests.harness.clouds import cloud_on
+from tests.harness.costs import count_reads
 from tests.harness.memory_table import SCANS
 from tests.services.files.case import ROW, FilesCase
 
@@ -116,6 +122,74 @@ class SearchTests(FilesCase):
         self.assertEqual(self.search("a.txt"), [])
         self.run_now(self.home.restore(deleted.trash_ids[0]))
         self.assertEqual(self.search("aa"), ["Archive/Milan/aa.txt"])
+
+    def fill(self, folder: str, numbers: range) -> None:
+        """Make a folder large, and let the server read its names."""
+        migrations = self.world.cloud.migrations
+        self.run_now(migrations.advance(DataVersion(*[migrations.latest] * 3)))
+        self.upload(folder, *(f"a{number}" for number in numbers))
+        self.search("a", 1)
+
+    def test_upload_to_a_large_folder_costs_the_same_at_any_size(self) -> None:
+        reads, costs = count_reads(self.world.table, ROW), []
+        for numbers in (range(60), range(60, 300)):
+            self.fill(ROOT, numbers)
+            self.upload(ROOT, name := f"new{numbers.stop}")
+            reads.clear()
+            self.assertEqual(self.search(name), [name])
+            costs.append(dict(reads))
+        self.assertEqual(*costs)
+
+    def test_changes_of_large_folders_give_the_results_of_a_new_server(self) -> None:
+        self.run_now(self.compare_after_random_changes())
+
+    async def compare_after_random_changes(self) -> None:
+        self.save_all_names()
+        chance, home, trash_ids = Random(3), self.home, []
+        folders, names = (ROOT, self.turin), ("a", "A", "a.b", "a1", "ä", "Äa", "a b", "za", "0a")
+        for folder in folders:
+            self.fill(folder, range(70))
+        for step in range(150):
+            item, name = Item(chance.choice(folders), chance.choice(names)), chance.choice(names)
+            with contextlib.suppress(FilesError):
+                match chance.choice("uuufrmmdt"):
+                    case "u":
+                        await self.world.upload(item.folder, name, b"x")
+                    case "f":
+                        await home.create_folder(item.folder, f"a folder {step}")
+                    case "r":
+                        await home.rename(item, name)
+                    case "m":  # Replacing a file leaves no record of the old place.
+                        await home.move([item], chance.choice(folders), overwrite=True)
+                    case "d":
+                        trash_ids += (await home.delete([item])).trash_ids
+                    case "t" if trash_ids:
+                        await home.restore(trash_ids.pop())
+            limit = chance.choice((1, 20, 200))
+            found = self.run_now(home.search(name, limit))
+            if step % 2:
+                self.world.table.rows().pop(b"file-names/ann", None)
+            other = cloud_on(self.world.table, self.world.environment).files.home("ann")
+            self.assertEqual(found, self.run_now(other.search(name, limit)), step)
+
+    def test_file_that_has_left_without_a_record_takes_no_place_in_the_results(self) -> None:
+        self.upload(self.turin, "a0")
+        self.fill(ROOT, range(60))
+        self.run_now(self.home.move([Item(ROOT, "a0")], self.turin, overwrite=True))
+        self.assertEqual(self.search("a", 1), ["a1"])
+
+    def test_large_folder_has_new_files_without_records(self) -> None:
+        files = self.world.files
+        for name in ("ann", "bob"):
+            self.run_now(self.world.cloud.accounts.create(name, "correct horse"))
+        self.fill(ROOT, range(60))
+        file = self.run_now(files.home("bob").create_file(ROOT, "shared", b"x"))
+        self.run_now(files.shares("bob").share(file, "ann", can_edit=False))
+        self.assertEqual(self.search("shared"), ["shared"])
+        self.upload(ROOT, "trimmed")
+        self.upload(self.turin, *map(str, range(KEPT_RECORDS)))
+        self.run_now(trim_logs(files.as_owner("ann"), []))
+        self.assertEqual(self.search("trimmed"), ["trimmed"])
 
     def test_reads_only_what_has_changed(self) -> None:
         """After the first search, names of unchanged folders are not read again, also by another server."""

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any, Final
+from typing import Any
 
 from attrs import frozen
 
 from penncloud.services.base.records import Columns, Records, Row
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.files.tree.changes import CHANGES, RECENT, UploadedFile
+from penncloud.services.files.tree.changes import CHANGES, KEPT_RECORDS, RECENT, UploadedFile
 from penncloud.services.files.tree.entries import Entry, Folder
 from penncloud.services.files.tree.following import Positions
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
-
-# The latest cells that are kept in `recent/`, and in `changes/`.
-KEPT_RECORDS: Final = 200
 
 
 @frozen

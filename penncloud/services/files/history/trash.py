@@ -320,7 +320,8 @@ class Trash(Generic[Checked]):
 
     async def size(self) -> int:
         """Return the total size of the deleted files, without their versions."""
-        return sum([trashed.entry.size async for trashed in all_trashed(self._tree)])
+        pages = self._tree.row.pages(TRASHED)
+        return sum([each.entry.size async for page in pages for each in page.values()])
 
     async def _create_path(self: Trash[Edit], names: Sequence[str], tree_version: int) -> Folder:
         """Return the user's own folder at a path, and create the missing ones. Raises Conflict."""

@@ -15,12 +15,18 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
-from penncloud.services.files.history.recent import KEPT_RECORDS
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.cells import MAX_READ_DEPTH
-from penncloud.services.files.tree.changes import CHANGES, RECENT, Action, Change, UploadedFile
+from penncloud.services.files.tree.changes import (
+    CHANGES,
+    KEPT_RECORDS,
+    RECENT,
+    Action,
+    Change,
+    UploadedFile,
+)
 from penncloud.services.files.tree.entries import ROOT, Folder, Kind
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.temporary_names import is_temporary_folder, is_working_file

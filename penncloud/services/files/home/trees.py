@@ -77,9 +77,8 @@ class Trees:
             )
         grants, quotas = common.grants.through(table), common.quotas.through(table)
         paths = PathReader(table, self.memory.hints, grants, quotas)
-        storage = Storage(
-            common, self.storage.saves, table, self.blobs.through(table), grants, quotas, paths
-        )
+        shared, blobs = self.storage, self.blobs.through(table)
+        storage = Storage(common, shared.saves, table, blobs, grants, quotas, paths, shared.history)
         return Trees(storage, self.memory, self.direct)
 
     def tree(self, owner: str, actor: str = "") -> Tree[Read]:

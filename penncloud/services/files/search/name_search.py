@@ -3,6 +3,8 @@
 Searching a million names takes milliseconds, but reading them from the store takes many seconds. So the names
 of a user's files are kept in memory after the first search. Before each search, the version of the root tells
 whether anything has changed, see `folder_sizes`. Then only the folders that have changed are read again.
+Of a large folder, these are its subfolders and the files that the logs name. A file can leave it without a
+record, as when a program saves. Such a name stays until a search meets it, which then reads the folder.
 
 If a user has many files, the names are also saved for other servers, and for the time after a restart.
 A copy may be old or damaged. It only saves reading the folders that have not changed since.
@@ -12,7 +14,8 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
@@ -23,10 +26,13 @@ from twisted.logger import Logger
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import RunInThread
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.records import BYTES, WHOLE_ROW, Codec, RowKind, digits
 from penncloud.services.base.rights import Read
+from penncloud.services.files.tree.cells import MOUNTS
 from penncloud.services.files.tree.entries import ROOT, Entry, Kind
+from penncloud.services.files.tree.folder_sizes import sort_key
+from penncloud.services.files.tree.following import changed_names
 from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.folding import fold
@@ -38,6 +44,11 @@ MAX_KEPT_BYTES: Final = 64 * 1024 * 1024
 _SAVED_BYTES: Final = 1024 * 1024
 # If more folders have changed, reading all of them is faster.
 _MAX_CHANGES: Final = 1000
+# A smaller folder is read as a whole.
+_MANY_NAMES: Final = 50
+# Looking up one name takes as long as reading so many in a row.
+_NAMES_PER_LOOKUP: Final = 20
+_LOOKUPS_AT_ONCE: Final = 8
 NAME_ROWS: Final = RowKind(
     "file-names/{owner}",
     "A copy of the names in a large tree, for the search. It can be created again.",
@@ -80,6 +91,7 @@ class _UserNames:
     """Names of all files of a user, by the id of their folder. Folders come after those that contain them."""
 
     folders: dict[str, _Names] = field(factory=dict)
+    followed: set[str] = field(factory=set)  # the folders whose files were updated from the logs
     size_bytes: int = 0
     unsaved_bytes: int = 0  # names that were read since the last copy
     lock: DeferredLock = field(factory=DeferredLock)
@@ -112,55 +124,73 @@ class NameSearch:
         words = [each.encode() for pair in _WORD.findall(text) for each in pair if each.strip()]
         if not words:
             return []
+        for is_exact in (False, True):
+            folders = await self._current(tree, is_exact=is_exact)
+            matches = await self._run_in_thread(
+                _find, folders, folder_id, words, limit, with_hidden
+            )
+            found = await gather(tree.find_key(x.folder_id, x.kind, x.key) for x in matches)
+            if all(found):
+                break
+        return [entry for entries in found for entry in entries][:limit]
+
+    async def _current(self, tree: Tree[Read], *, is_exact: bool) -> dict[str, _Names]:
+        """Return the names of a tree. Unless it `is_exact`, the result can have files that are gone."""
         names = self._users.get(tree.user) or _UserNames()
         self._keep(tree.user, names)
         await names.lock.acquire()
         try:
-            if await self._update(tree, names):
+            if await self._update(tree, names, is_exact):
                 self._keep(tree.user, names)
         finally:
             names.lock.release()
         if names.unsaved_bytes > self._saved_bytes:
             names.unsaved_bytes = 0
+            # Another server could not tell which of them have files that are gone.
+            exact = {k: _Names() if k in names.followed else x for k, x in names.folders.items()}
             # The user does not wait for it.
-            Deferred.fromCoroutine(self._save(tree, names.folders)).addErrback(
+            Deferred.fromCoroutine(self._save(tree, exact, names.folders[ROOT].version)).addErrback(
                 lambda failure: _log.failure("cannot save the names of files", failure)
             )
-        matches = await self._run_in_thread(
-            _find, names.folders, folder_id, words, limit, with_hidden
-        )
-        found = await gather(tree.find_key(each.folder_id, each.kind, each.key) for each in matches)
-        return [entry for entries in found for entry in entries][:limit]
+        return names.folders
 
     async def forget(self, tree: Tree[Read]) -> None:
         """Delete the saved names of a tree, and those in this server's memory."""
         self._users.discard(tree.user)
         await NAME_ROWS.open(tree.table, tree.user).delete_all()
 
-    async def _update(self, tree: Tree[Read], names: _UserNames) -> bool:
+    async def _update(self, tree: Tree[Read], names: _UserNames, is_exact: bool) -> bool:
         """Read what has changed since the last search. Return whether anything has."""
         root = await tree.root()
-        if names.folders and names.folders[ROOT].version == root.tree_version:
+        since = names.folders[ROOT].version if names.folders else None
+        outdated = names.followed if is_exact else set()
+        if since == root.tree_version and not outdated:
             return False
         known = names.folders or await self._load(tree)
+        logs = _Logs(tree, since) if since and since < root.tree_version and not is_exact else None
         current: dict[str, _Names] = {}
+        followed = set(names.followed)
         found = [(ROOT, root.tree_version)]
         # Without known names, all folders are read at once.
         changes = 0 if known else _MAX_CHANGES
         for folder_id, version in found:  # grows meanwhile
             folder = known.get(folder_id)
-            if folder is None or folder.version != version:
+            if folder is None or folder.version != version or folder_id in outdated:
+                followed.discard(folder_id)
                 if changes == _MAX_CHANGES:
                     known = await _read_names(tree, "")
                     folder = known.get(folder_id, _Names())
+                elif logs and folder and (updated := await logs.apply(folder_id, folder)):
+                    folder = updated
+                    followed.add(folder_id)
                 else:
                     folder = (await _read_names(tree, folder_id)).get(folder_id, _Names())
+                    names.unsaved_bytes += len(folder.lines)
                 changes += 1
                 folder.version = version
-                names.unsaved_bytes += len(folder.lines)
             current[folder_id] = folder
             found += folder.subfolders.items()
-        names.folders = current
+        names.folders, names.followed = current, followed & current.keys()
         names.size_bytes = sum(len(each.lines) + _FOLDER_BYTES for each in current.values())
         if changes > _MAX_CHANGES:
             names.unsaved_bytes = names.size_bytes
@@ -177,10 +207,9 @@ class NameSearch:
         except (ValueError, zlib.error, msgspec.DecodeError):
             return {}  # It has just been replaced.
 
-    async def _save(self, tree: Tree[Read], folders: dict[str, _Names]) -> None:
+    async def _save(self, tree: Tree[Read], folders: dict[str, _Names], number: int) -> None:
         row = NAME_ROWS.open(tree.table, tree.user)
         compressed = await self._run_in_thread(_compress, folders)
-        number = folders[ROOT].version
         for start in range(0, len(compressed), MAX_VALUE_BYTES):
             part = compressed[start : start + MAX_VALUE_BYTES]
             await row.put(_PARTS[number, start], part)
@@ -192,13 +221,65 @@ class NameSearch:
         self._users.put(user, names, size_bytes=min(names.size_bytes, MAX_KEPT_BYTES - ENTRY_BYTES))
 
 
-async def _read_names(tree: Tree[Read], folder_id: str) -> dict[str, _Names]:
+class _Logs:
+    """The changes of a tree after a version. They are read when the first large folder needs them."""
+
+    def __init__(self, tree: Tree[Read], since: int) -> None:
+        self._tree = tree
+        self._since = since
+        self._is_read = False
+        self._names: Mapping[str, Collection[str]] | None = None
+
+    async def apply(self, folder_id: str, old: _Names) -> _Names | None:
+        """Return the names of a folder with these changes, or None if it has to be read as a whole."""
+        tree, count = self._tree, old.lines.count(b"\n") - len(old.subfolders)
+        changed = await self._changed(folder_id) if count >= _MANY_NAMES else None
+        if changed is None or _NAMES_PER_LOOKUP * len(changed) > count:
+            return None
+        keys = sorted({sort_key(name).partition(b"/")[0] for name in changed})
+        lookups = (tree.find_key(folder_id, "file", key) for key in keys)
+        files = old.lines[old.lines.index(b"\nF/") :]
+        for key, entries in zip(keys, await gather_limited(_LOOKUPS_AT_ONCE, lookups), strict=True):
+            files[_lines_of(files, key)] = b"".join(_line(b"F", x.name, key) for x in entries)
+        new = (await _read_names(tree, folder_id, only_folders=True)).get(folder_id, _Names())
+        new.lines += files
+        return new
+
+    async def _changed(self, folder_id: str) -> Collection[str] | None:
+        tree, since = self._tree, self._since
+        # New shares have no records, and neither have the moves of version 0.3.
+        if folder_id == ROOT and any([x.version > since async for x in tree.row.scan(MOUNTS)]):
+            return None
+        if not self._is_read and await tree.is_indexed():
+            self._names, self._is_read = await changed_names(tree, since), True
+        return None if self._names is None else self._names.get(folder_id, ())
+
+
+def _line(kind: bytes, name: str, key: bytes) -> bytes:
+    return b"\n%b/%b" % (kind, key if key.isascii() else b"%b\t%b" % (fold(name).encode(), key))
+
+
+def _lines_of(files: bytearray, key: bytes) -> slice:
+    """Return where the lines with a key are or belong. They have the order of their cells."""
+
+    def column_at(position: int) -> bytes:
+        start, stop = files.rfind(b"\n", 0, position + 1), files.find(b"\n", position + 1)
+        line = files[start + len(b"\nF/") : stop if stop >= 0 else None]
+        return bytes(line.rpartition(b"\t")[2]) + b"/"
+
+    positions, column = range(len(files)), key + b"/"
+    start = bisect_left(positions, column, key=column_at)
+    return slice(start, bisect_right(positions, column, start, key=column_at))
+
+
+async def _read_names(
+    tree: Tree[Read], folder_id: str, *, only_folders: bool = False
+) -> dict[str, _Names]:
     """Return the names in a folder, or in all folders if the id is "", also in deleted ones."""
     folders: dict[str, _Names] = {}
-    async for parent, name, key, subfolder in tree.names(folder_id):
+    async for parent, name, key, subfolder in tree.names(folder_id, only_folders=only_folders):
         names = folders.get(parent) or folders.setdefault(parent, _Names())
-        words = key if key.isascii() else b"%b\t%b" % (fold(name).encode(), key)
-        names.lines += b"\n%b/%b" % (b"D" if subfolder else b"F", words)
+        names.lines += _line(b"D" if subfolder else b"F", name, key)
         if subfolder:
             names.subfolders[subfolder[0]] = subfolder[1]
     if not folder_id:

@@ -15,6 +15,9 @@ from penncloud.services.files.tree.entries import Entry, Kind
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.store.table import AppendCell
 
+# The latest cells that are kept in `recent/`, and in `changes/`.
+KEPT_RECORDS: Final = 200
+
 Action = Literal["added", "changed", "renamed", "moved", "deleted", "restored"]
 
 

@@ -5,6 +5,7 @@ Their stored progress has the names of the last columns that they have read, or 
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
@@ -13,6 +14,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.tree.changes import (
     CHANGE_LOG,
     CHANGES,
+    KEPT_RECORDS,
     RECENT,
     UPLOAD_LOG,
     Change,
@@ -72,6 +74,23 @@ async def changed_files(
         await read(CHANGE_LOG, since.changes, _changed_ids),
     )
     return list(ids), reached
+
+
+async def changed_names(tree: Tree[Read], version: int) -> dict[str, set[str]] | None:
+    """Return the names of the files in the records after a version, by folder; None if some may be gone."""
+    uploads, changes = RECENT.after(version), CHANGES.after(version)
+    loaded = await tree.row.load((), [uploads.first(KEPT_RECORDS), changes.first(KEPT_RECORDS)])
+    uploaded, changed = loaded.page(uploads), loaded.page(changes)
+    if uploaded.more or changed.more or KEPT_RECORDS in (len(uploaded), len(changed)):
+        return None
+    names: dict[str, set[str]] = defaultdict(set)
+    for upload in (each for newest in uploaded.values() for each in newest.with_earlier):
+        names[upload.folder].add(upload.record.name)
+    for change in (each for some in changed.values() for each in some if each.kind == "file"):
+        names[change.folder].add(change.name)
+        if change.old_name:
+            names[change.old_folder].add(change.old_name)
+    return names
 
 
 async def continue_scan(

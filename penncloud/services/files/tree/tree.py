@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from typing import Final, Generic, NamedTuple
 
-from attrs import define, frozen
+from attrs import define, field, frozen
 
 from penncloud.platform.async_iterators import next_or_none
+from penncloud.platform.cache import Cache
 from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import ReadOnlyRow, Row
@@ -71,6 +72,7 @@ from penncloud.store.table import (
 
 # "report (100).pdf" is the last name that is tried.
 _MAX_NUMBER: Final = 100
+MAX_HISTORY_BYTES: Final = 4 * 1024 * 1024
 
 
 @frozen
@@ -90,6 +92,24 @@ class StoredName(NamedTuple):
     subfolder: tuple[str, int] | None  # its id and `tree_version`; None for a file
 
 
+class HistorySizes(NamedTuple):
+    """The bytes in versions and in the trash, when the counter `used` had `version`."""
+
+    version: int
+    time: int  # Unix seconds
+    beside_files: int  # `used` without the size of the root
+    versions: int = 0
+    trash: int = 0
+
+
+@frozen
+class KeptHistory:
+    """What `history.sizes` remembers of each owner. `oldest` has sizes by the keys of `VERSIONS`."""
+
+    sizes: Cache[str, HistorySizes] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))
+    oldest: Cache[str, dict[tuple[str, int], int]] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))
+
+
 @define(eq=False)
 class Storage:
     """The services that trees use. Those of a request have `paths`, and read through its `ReadAhead`."""
@@ -101,6 +121,7 @@ class Storage:
     grants: Grants
     quotas: Quotas
     paths: PathReader | None = None
+    history: KeptHistory = field(factory=KeptHistory)
 
 
 class Tree(Generic[Checked]):
@@ -311,13 +332,16 @@ class Tree(Generic[Checked]):
         owners = await self.row.get_many([MOUNTS[each] for each in entry_ids])
         return {each: owner for each, owner in zip(entry_ids, owners, strict=True) if owner}
 
-    async def names(self, folder_id: str = "") -> AsyncIterator[StoredName]:
+    async def names(
+        self, folder_id: str = "", *, only_folders: bool = False
+    ) -> AsyncIterator[StoredName]:
         """Yield the names in a folder, or with "" in all folders, also in deleted ones.
 
         This is much faster than reading the entries. A subfolder's version may be older than its names.
         """
         versions = await counter_versions(self.row, folder_id)
-        span = ENTRY_IDS.starting_with(f"{folder_id}/") if folder_id else ENTRY_IDS
+        start = f"{folder_id}/d/" if only_folders else f"{folder_id}/"
+        span = ENTRY_IDS.starting_with(start) if folder_id else ENTRY_IDS
         async for page in self.row.pages(span, max_value=ID_BYTES):
             for number, (parent, position) in enumerate(page.keys()):
                 letter, key, name = position.split(b"/")

@@ -14,6 +14,7 @@ from attrs import frozen
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Checked, Edit, Manage
+from penncloud.services.files.history.sizes import Versions, history_sizes, oldest_versions
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.history.versions import all_versions, delete_versions
 from penncloud.services.files.tree.entries import FileVersion
@@ -22,8 +23,6 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.quotas import QuotaExceeded, Usage
 
-# Versions among which a write looks for the oldest. They are held in memory.
-_MAX_COMPARED: Final = 50_000
 # Versions that are held in memory while all of them are deleted.
 _BATCH_VERSIONS: Final = 120
 SHARER_IS_FULL: Final = (
@@ -81,24 +80,19 @@ class Space(Generic[Checked]):
         return usage
 
     async def use(self: Space[Edit]) -> SpaceUse:
-        """Return what takes the space. This reads all versions and the whole trash."""
+        """Return what takes the space."""
         await Trash(self._tree).delete_detached()
-        tree = self._tree
-        return SpaceUse(
-            await self.usage(),
-            files=(await tree.root()).size,
-            versions=sum([version.size async for _, version in all_versions(tree)]),
-            trash=await Trash(self._tree).size(),
-        )
+        usage, root = await self.usage(), await self._tree.root()
+        history = await history_sizes(self._tree)
+        return SpaceUse(usage, root.size, history.versions, history.trash)
 
     async def check(self: Space[Edit], size_bytes: int, replaced_bytes: int = 0) -> int:
         """Return a size of at least `size_bytes` that can be stored, or raise QuotaExceeded."""
         usage = await self.room_for(size_bytes)
-        if _missing_bytes(usage, size_bytes, replaced_bytes):
-            versions = await self._oldest_versions()
-            usage = usage.without(FILES, sum(each.size for _, each in versions))
-            if _missing_bytes(usage, size_bytes, replaced_bytes):
+        if missing := _missing_bytes(usage, size_bytes, replaced_bytes):
+            if (versions := await self._oldest_versions(missing)) is None:
                 raise await self._refusal()
+            usage = usage.without(FILES, sum(each.size for _, each in versions))
         return usage.free + replaced_bytes
 
     async def make_room(
@@ -108,12 +102,12 @@ class Space(Generic[Checked]):
 
         Raises QuotaExceeded, and Conflict if another request has deleted one of the versions.
         """
-        versions = await self._oldest_versions()
-        available = sum(version.size for _, version in versions)
-        missing = _missing_bytes(usage, size_bytes, 0)
-        if missing > available:
-            missing = _missing_bytes(usage, size_bytes, replaced_bytes)
-        if missing > available:
+        for missing in dict.fromkeys(
+            _missing_bytes(usage, size_bytes, x) for x in (0, replaced_bytes)
+        ):
+            if (versions := await self._oldest_versions(missing)) is not None:
+                break
+        else:
             raise await self._refusal()
         count = freed = 0
         while freed < missing:
@@ -133,15 +127,11 @@ class Space(Generic[Checked]):
                 batch = []
         await delete_versions(self._tree, batch)
 
-    async def _oldest_versions(self) -> list[tuple[str, FileVersion]]:
-        """Return the versions that this writer may delete, with the ids of their files, oldest first."""
-        versions: list[tuple[str, FileVersion]] = []
+    async def _oldest_versions(self, size_bytes: int) -> Versions | None:
+        """Return `oldest_versions`, as far as this writer may delete them."""
         if self._tree.actor == self._tree.user or await self._is_member():
-            async for version in all_versions(self._tree):
-                versions.append(version)
-                if len(versions) == _MAX_COMPARED:
-                    break
-        return sorted(versions, key=lambda each: (each[1].replaced, each[1].number))
+            return await oldest_versions(self._tree, size_bytes)
+        return None if size_bytes else []
 
     async def _is_member(self) -> bool:
         return self._tree.actor in await group_members(self._tree.table, self._tree.user)
