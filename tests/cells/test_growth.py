@@ -1,0 +1,24 @@
+"""Requests cost about the same with more data, also after a change. `growth` prints the counts."""
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from tests.cells.growth import after_archiving, after_changes
+
+# The number of segments in a search index goes up and down.
+ALLOWED = 1.25
+
+
+class GrowthTests(SynchronousTestCase):
+    def check(self, small, large):
+        grown = {
+            name: (counts, large[name])
+            for name, counts in small.items()
+            if any(new > ALLOWED * old for old, new in zip(counts, large[name], strict=True))
+        }
+        self.assertEqual(grown, {})
+
+    def test_pages_and_searches(self):
+        self.check(after_changes(120), after_changes(300))
+
+    def test_inbox_after_archiving(self):
+        self.check(after_archiving(1600), after_archiving(3200))
