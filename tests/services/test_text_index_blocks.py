@@ -17,7 +17,7 @@ class BlockTests(SynchronousTestCase):
     async def add(self, owner, count):
         """Add documents with a word of 64 characters each."""
         index = TextIndex(WORD_ROWS.open(self.table, owner), self.environment)
-        documents = {(x, str(x)): {f"{x:064}"} for x in range(count)}
+        documents = {(count - x, str(x)): {f"{x:064}"} for x in range(count)}
         await index.add(await index.read_state(), documents)
         return index, await index.read_state()
 

@@ -104,7 +104,7 @@ class HistorySizes(NamedTuple):
 
 @frozen
 class KeptHistory:
-    """What `history.sizes` remembers of each owner. `oldest` has sizes by the keys of `VERSIONS`."""
+    """The caches of `history.sizes`, by owner. `oldest` has sizes by the keys of `VERSIONS`."""
 
     sizes: Cache[str, HistorySizes] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))
     oldest: Cache[str, dict[tuple[str, int], int]] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))

@@ -273,7 +273,7 @@ async def _update(
     if not known.uids or known.modseq > modseq:
         return None
     if len(known.uids) > 2 * status.messages:
-        return None  # Reading what is left takes less time than following the deletions.
+        return None  # Most messages are gone, so reading the others is faster.
     environment, folder_id = mailbox.environment, status.folder.id
     changes = await mailbox.changes(folder_id, known.version, at_most=at_most)
     deleted, changed = [
