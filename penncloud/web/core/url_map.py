@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 
 from werkzeug.routing import Map, RuleFactory
+
+from penncloud.platform.cache import Cache
+
+_MATCHES_BYTES: Final = 4 * 1024 * 1024
+# The path, and the arguments in it, with up to four bytes for a character.
+_BYTES_PER_CHARACTER: Final = 8
 
 
 class MatchingMap(Map):
@@ -17,12 +22,21 @@ class MatchingMap(Map):
 
     def __init__(self) -> None:
         super().__init__()
-        # The route of a request with a body is looked up twice in a row: for its limits, and by Klein.
-        self._match = lru_cache(1)(self._matcher.match)
+        # Each sync client polls its own path. And a request with a body is matched twice: for its limits,
+        # and by Klein.
+        self._matches: Cache[tuple[str, str, str, bool], Any] = Cache(_MATCHES_BYTES)
+        self._find = self._matcher.match
         self._matcher.match = self._match  # type: ignore[method-assign]
 
+    def _match(self, domain: str, path: str, method: str, websocket: bool) -> Any:
+        key = domain, path, method, websocket
+        if (match := self._matches.get(key)) is None:
+            match = self._find(*key)
+            self._matches.put(key, match, size_bytes=_BYTES_PER_CHARACTER * len(path + method))
+        return match
+
     def add(self, rulefactory: RuleFactory) -> None:
-        self._match.cache_clear()
+        self._matches.clear()
         rule: Any
         for rule in rulefactory.get_rules(self):
             rule._compile_builder = _no_builder
