@@ -70,7 +70,9 @@ def encode_parts(request: Request) -> tuple[bytes, ...]:
     """Return the parts of an encoded request, without copying the value of a Put."""
     if type(request) is Put:
         names = quote(request.row), quote(request.col)
-        return b"PUTV;%b;%b;%d;" % (*names, len(request.value)), request.value, b"\r\n"
+        # Refuse other types here. In the transport, the request would already wait for the next reply.
+        value = b"" + request.value
+        return b"PUTV;%b;%b;%d;" % (*names, len(value)), value, b"\r\n"
     return (encode_request(request),)
 
 

@@ -104,6 +104,14 @@ class ClusterTableContract(_ServerTestCase, TableContract):
         self.server.script = lambda _: Error("COMMAND", "unknown command")
         self.assertEqual(await self.table.row_stamps([b"a", b"b"]), [0, 0])
 
+    async def test_a_text_as_value_does_not_take_the_reply_to_the_next_write(self) -> None:
+        await self.table.put(b"row", b"a", b"first")
+        with self.assertRaises(TypeError):
+            await self.table.put(b"row", b"a", "text")
+        self.server.script = self.for_first(1, Error("FULL", "no space"))
+        with self.assertRaises(StorageFull):
+            await self.table.put(b"row", b"a", b"second")
+
 
 class LongScanTests(_ServerTestCase):
     async def test_only_long_scans_give_way_between_their_pages(self) -> None:
