@@ -39,6 +39,8 @@ MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
 _ARRAY_BYTES: Final = 400
 # If the log has more cells since a kept listing, the stored one is probably newer.
 _MAX_LOG_CELLS: Final = 1000
+# About so many moved messages share a cell of the log.
+_DELETIONS_PER_CELL: Final = 20
 # Encoding a smaller listing takes less time than the way to a thread.
 _THREAD_BYTES: Final = 8 * 1024
 
@@ -272,8 +274,8 @@ async def _update(
         return evolve(known, version=max(known.version, status.mailbox_version))
     if not known.uids or known.modseq > modseq:
         return None
-    if len(known.uids) > 2 * status.messages:
-        return None  # Most messages are gone, so reading the others is faster.
+    if len(known.uids) > _DELETIONS_PER_CELL * status.messages:
+        return None  # The remaining messages are fewer cells than the log.
     environment, folder_id = mailbox.environment, status.folder.id
     changes = await mailbox.changes(folder_id, known.version, at_most=at_most)
     deleted, changed = [
