@@ -275,7 +275,7 @@ class SupervisingAgent:
         self.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
         BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
-        NetworkCalls(environment, layout).serve(self.calls)
+        NetworkCalls(environment, layout, self.cloud, self.check_password).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
         self._password = MachinePassword(environment, self._change_invitations)
         self._database = None

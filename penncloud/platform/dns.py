@@ -38,6 +38,7 @@ _METHODS: Final = {
     dns.A: "lookupAddress",
     dns.AAAA: "lookupIPV6Address",
     dns.MX: "lookupMailExchange",
+    dns.NS: "lookupNameservers",
     dns.PTR: "lookupPointer",
     dns.SRV: "lookupService",
     dns.TXT: "lookupText",
@@ -184,6 +185,9 @@ class DnsClient:
         """Return preference and host name of the MX records, the preferred first."""
         records = await self._find(name, dns.MX)
         return sorted((record.preference, _host(record.name)) for record in records)
+
+    async def name_servers(self, zone: str) -> list[str]:
+        return [_host(record.name) for record in await self._find(zone, dns.NS)]
 
     async def services(self, name: str) -> list[tuple[str, int]]:
         """Return host name and port of the SRV records."""

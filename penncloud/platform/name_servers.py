@@ -295,6 +295,8 @@ def _payload(record: Any) -> Any:
             return records.Record_AAAA(record.address)
         case dns.rdatatype.MX:
             return records.Record_MX(record.preference, _host(record.exchange))
+        case dns.rdatatype.NS:
+            return records.Record_NS(_host(record.target))
         case dns.rdatatype.PTR:
             return records.Record_PTR(_host(record.target))
         case dns.rdatatype.SRV:

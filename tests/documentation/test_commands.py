@@ -82,6 +82,9 @@ EXECUTED_BY = {
     r"penncloud setup \S+ --advertise \S+": (
         "tests.cli.running.test_setup.SetupTests.test_machine_that_others_reach"
     ),
+    r"git clone URL penncloud|(penncloud/)?scripts/install|penncloud setup .* --dns .*": (
+        "tests.documentation.test_three_machines.ThreeMachinesTests"
+    ),
     r"penncloud lsm( quarantine)?": "tests.cli.diagnosis.test_lsm.LsmCommandTests.test_quarantine",
     r"penncloud mail (dns|dkim rotate)": "tests.processes.test_setup.SetupTests.test_new_machine",
     r"penncloud mail (hold|release|retry) ID\.\.\.": (

@@ -87,9 +87,9 @@ def missing_requirement() -> str:
 
 
 class SystemdMachine:
-    """A container, which is started by the constructor."""
+    """A container, which is started by the constructor. `network` names a network namespace to use."""
 
-    def __init__(self, *, private_network: bool = False) -> None:
+    def __init__(self, *, private_network: bool = False, network: str = "") -> None:
         self._directory = Path(tempfile.mkdtemp(prefix="penncloud-machine-"))
         base = Path(sys.base_prefix)
         python = f"/opt/python/bin/python{sys.version_info[0]}.{sys.version_info[1]}"
@@ -97,7 +97,8 @@ class SystemdMachine:
             program = Path(f"{self._directory}.{name}")
             program.write_text(_PROGRAM.format(python=python, code=code))
         self._cgroup = self._make_cgroup()
-        script = f'echo $$ > "{self._cgroup}/cgroup.procs"; exec unshare "$@"'
+        enter = f"nsenter --net=/run/netns/{network}" if network else ""
+        script = f'echo $$ > "{self._cgroup}/cgroup.procs"; exec {enter} unshare "$@"'
         namespaces = ["-m", "-p", "-f", "-u", "-i", "-C", "--kill-child", "--mount-proc"]
         if private_network:
             namespaces.append("-n")

@@ -71,6 +71,8 @@ def _record(kind: str, value: Any) -> Any:
             return record
         case "MX":
             return dns.Record_MX(*value)
+        case "NS":
+            return dns.Record_NS(value)
         case "SRV":
             return dns.Record_SRV(*value)
         case _:

@@ -1,4 +1,4 @@
-"""What `penncloud setup` and `penncloud join` say about the machine's network."""
+"""Prints the checks of the machine's network, for `penncloud setup` and `penncloud join`."""
 
 from __future__ import annotations
 

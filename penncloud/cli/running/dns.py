@@ -5,10 +5,10 @@ from __future__ import annotations
 import argparse
 import signal
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, with_cloud_access
@@ -24,13 +24,14 @@ from penncloud.cli._command import (
 )
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.dns.admin import MAX_KEY_CHARS, DnsAdmin, NotConnected, open_dns_admin
-from penncloud.deploy.dns.state import DEFAULT_TTL_S, Connection
+from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_public
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.typed_text import decode_typed
 from penncloud.services.cluster.dns_report import (
+    DEFAULT_TTL_S,
     PROVIDERS,
     DnsReport,
     Entry,
@@ -38,8 +39,6 @@ from penncloud.services.cluster.dns_report import (
     ProviderKind,
     read_dns_report,
 )
-
-_SHOWN_KEY_CHARS: Final = 50
 
 
 def add_to(commands: Any) -> None:
@@ -141,24 +140,45 @@ def _run_connect(arguments: argparse.Namespace) -> int:
 
     async def connect(dns: DnsAdmin) -> int:
         addresses, replace = arguments.address, arguments.replace
-        preview = await dns.preview(connection, addresses, replace)
-        print(report_text(preview), *_private_addresses(preview), sep="\n", flush=True)
         if arguments.dry_run:
+            _show_preview(await dns.preview(connection, addresses, replace))
             return DONE
-        if sys.stdin.isatty() and not arguments.yes:
-            if more := [each.id for each in preview.entries if _consents(each)]:
-                replace = [*replace, *more]
-                print(report_text(await dns.preview(connection, addresses, replace)))
-            if not _ask("Make these changes, and let the cloud keep the records?"):
-                raise PennCloudError("nothing was changed")
-        await dns.connect(actor(), connection, addresses, replace)
-        report = await dns.applied()
-        if report.has_failed:
-            return _show(report)
-        print(f"\nThe cloud keeps its records with {report.provider}.")
-        return DONE
+        is_done = await connect_provider(
+            dns, connection, addresses, replace, may_ask=not arguments.yes
+        )
+        return DONE if is_done else FAILED
 
     return _with_admin(arguments, connect)
+
+
+async def connect_provider(
+    dns: DnsAdmin,
+    connection: Connection,
+    addresses: Sequence[str],
+    replace: Sequence[str],
+    *,
+    may_ask: bool = True,
+) -> bool:
+    """Show the changes, ask on a terminal, and return whether they were made. Raises PennCloudError."""
+    preview = await dns.preview(connection, addresses, replace)
+    _show_preview(preview)
+    if sys.stdin.isatty() and may_ask:
+        if more := [each.id for each in preview.entries if _consents(each)]:
+            replace = [*replace, *more]
+            print(report_text(await dns.preview(connection, addresses, replace)))
+        if not _ask("Make these changes, and let the cloud keep the records?"):
+            raise PennCloudError("nothing was changed")
+    await dns.connect(actor(), connection, addresses, replace)
+    report = await dns.applied()
+    if report.has_failed:
+        print(report_text(report))
+        return False
+    print(f"\nThe cloud keeps its records with {report.provider}.")
+    return True
+
+
+def _show_preview(preview: DnsReport) -> None:
+    print(report_text(preview), *_private_addresses(preview), sep="\n", flush=True)
 
 
 def _consents(entry: Entry) -> bool:
@@ -247,7 +267,7 @@ def _show(report: DnsReport) -> int:
 
 def report_text(report: DnsReport) -> str:
     """Return a line for each record, and what the administrator should do."""
-    rows = [(what, each.id, text) for each in report.entries for what, text in _lines(each)]
+    rows = [(what, each.id, text) for each in report.entries for what, text in each.lines()]
     lines = [format_table(("STATE", "RECORD", "VALUE"), rows)]
     if foreign := " ".join(each.id for each in report.entries if each.needs_consent):
         lines.append(f"\nForeign records stay. To consent: penncloud dns replace {foreign}")
@@ -255,20 +275,6 @@ def report_text(report: DnsReport) -> str:
     if report.error:
         lines.append(f"The provider fails, and the cloud tries again: {report.error}")
     return "\n".join(lines)
-
-
-def _lines(entry: Entry) -> list[tuple[str, str]]:
-    unchanged = {"foreign": "wanted", "waiting": "waiting"}.get(entry.state, "ok")
-    lines = [("foreign", each) for each in entry.foreign]
-    lines += [("remove", each) for each in entry.remove]
-    lines += [("add" if each in entry.add else unchanged, each) for each in entry.wanted]
-    if entry.id.startswith("DKIM:"):
-        lines = [(what, f"{text[:_SHOWN_KEY_CHARS]}...") for what, text in lines]
-    if entry.state == "failed" or (entry.reason and not lines):
-        lines.append((entry.state, entry.reason))
-    elif entry.reason:
-        lines[-1] = ("waiting", f"{lines[-1][1]} ({entry.reason})")
-    return lines
 
 
 def _machines_text(report: DnsReport) -> str:

@@ -1,7 +1,7 @@
 """`penncloud setup`: set up a cloud for a domain on a new machine, or show what is still missing.
 
-It runs other commands (`up`, `install`) with options for a public cloud in one process, and then checks DNS
-records and the certificate. Every step is skipped if it is done.
+It runs other commands (`up`, `install`) with options for a public cloud in one process, connects a provider
+of DNS, and checks the network, the records and the certificate. Every step is skipped if it is done.
 """
 
 from __future__ import annotations
@@ -13,19 +13,22 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, add_command
 from penncloud.cli._connector import connector_of
-from penncloud.cli._servers import smtp_section
-from penncloud.cli.data.mail import record_checker, records_as_text
+from penncloud.cli.running import _setup_dns
 from penncloud.cli.running._network import show_network
+from penncloud.cli.running._questions import ask
+from penncloud.cli.running._setup_checks import check_cloud
 from penncloud.cli.running.install import has_systemd
+from penncloud.deploy.cloud_access import open_cloud
 from penncloud.deploy.configuration import (
     current_value,
     is_single,
@@ -39,15 +42,14 @@ from penncloud.deploy.systemd_units import SINGLE, enabled_unit, plan_directory
 from penncloud.deploy.topology import Topology, is_port_free
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.python_children import child_environment, python_command
 from penncloud.platform.typed_text import read_password
 from penncloud.services.cloud import Cloud
-from penncloud.services.cluster.certificate_orders import OrderFailed
-from penncloud.services.cluster.certificate_renewal import CertificateRenewal
+from penncloud.services.cluster.dns_report import Provider
+from penncloud.services.cluster.machine_invitations import MachineInvitations
 from penncloud.services.formats.addresses import BadAddress, ascii_domain
 from penncloud.services.identity.accounts import (
     ADMIN,
@@ -66,6 +68,7 @@ _PORTS: Final = (25, 80, 143, 443, 465, 587, 993)
 _DNS_NAME: Final = re.compile(
     r"(?=.{1,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]"
 )
+_MAX_INVITED: Final = 10
 _OPTIONS: Final = (
     "--host=0.0.0.0",
     *("--base-port=443", "--smtp-port=25", "--imap-port=143", "--submission-port=587"),
@@ -97,6 +100,14 @@ def add_to(commands: Any) -> None:
         metavar="ADDRESS",
         help="address of this machine for other machines that join (default: none can)",
     )
+    add(
+        "--invite",
+        type=int,
+        default=0,
+        metavar="N",
+        help="print the commands with which N more machines join; needs --advertise",
+    )
+    _setup_dns.add_dns_options(parser)
     add("--email", metavar="ADDRESS", help="address for notices about the certificate (optional)")
     add(
         "--data",
@@ -120,6 +131,9 @@ def run(arguments: argparse.Namespace) -> int:
     is_new = not layout.first_configuration("http").exists()
     if not is_new:
         _check_domain(layout, before, domain)
+    present = None if is_new else read_topology(layout)
+    _check_invite(arguments, present)
+    provider = _setup_dns.given_provider(arguments)
     needs_service = (
         has_systemd() and (is_new or is_single(layout)) and not enabled_unit(layout.root)
     )
@@ -128,22 +142,11 @@ def run(arguments: argparse.Namespace) -> int:
         plan_directory(
             SINGLE, PurePosixPath(layout.root), _PORTS, PurePosixPath(sys.executable).parent
         )
-    hostname, email = arguments.hostname, arguments.email
-    default_hostname = f"cloud.{domain}"
-    if hostname:
-        hostname = _check_dns_name(hostname, default_hostname)
-    elif not before.acme_names:
-        hostname = _ask(
-            "Name of this machine in DNS",
-            default_hostname,
-            lambda answer: _check_dns_name(answer, default_hostname),
-        )
-    if not before.acme_names and email is None:
-        email = _ask("Mail address for certificate notices (optional)")
+    hostname, email = _certificate_answers(arguments, domain, before)
     check_name = partial(_check_username, domains=[domain, *before.other_domains])
     name = arguments.admin and check_name(arguments.admin)
     if not name and is_new:
-        name = _ask("Username of the administrator", ADMIN, check_name)
+        name = ask("Username of the administrator", ADMIN, check_name)
     password = _read_new_password(name) if name else ""
 
     settings = list(arguments.set)
@@ -157,7 +160,6 @@ def run(arguments: argparse.Namespace) -> int:
     if email:
         settings.append(f"cluster.acme_email={email}")
     is_configured = domain == before.domain and all(_is_set(layout, text) for text in settings)
-    present = None if is_new else read_topology(layout)
     is_moved = present is not None and arguments.advertise not in (None, present.advertise)
     if needs_service or is_moved or not is_configured:
         options = [
@@ -170,14 +172,39 @@ def run(arguments: argparse.Namespace) -> int:
     elif not _is_running(layout):
         _start(layout)
 
-    async def finish(table: Table, environment: Environment) -> int:
-        if name:
-            cloud = Cloud(table, environment, read_cluster(layout))
-            await _create_administrator(cloud.accounts, name, password)
-        await show_network(environment, layout)
-        return await _check(table, environment, cluster_options)
+    # Scripts give --admin, and must get no question, even on a terminal.
+    if provider is None and is_new and not arguments.admin:
+        provider = _setup_dns.ask_provider()
+    code = _finish(arguments, provider, name, password)
+    _print_next_steps(layout, domain, is_complete=code == DONE)
+    return code
 
-    cluster_options = argparse.Namespace(
+
+def _certificate_answers(
+    arguments: argparse.Namespace, domain: str, before: Cluster
+) -> tuple[str | None, str | None]:
+    """Return the name of the machine and the address for notices, or None where they stay."""
+    hostname, email = arguments.hostname, arguments.email
+    default_hostname = f"cloud.{domain}"
+    if hostname:
+        hostname = _check_dns_name(hostname, default_hostname)
+    elif not before.acme_names:
+        hostname = ask(
+            "Name of this machine in DNS",
+            default_hostname,
+            lambda answer: _check_dns_name(answer, default_hostname),
+        )
+    if not before.acme_names and email is None:
+        email = ask("Mail address for certificate notices (optional)")
+    return hostname, email
+
+
+def _finish(
+    arguments: argparse.Namespace, provider: Provider | None, name: str, password: str
+) -> int:
+    """Do the steps that need the running cloud. Return the exit code."""
+    layout = Layout.at(arguments.data)
+    options = argparse.Namespace(
         data=arguments.data,
         coordinators=None,
         config=None,
@@ -185,9 +212,34 @@ def run(arguments: argparse.Namespace) -> int:
         timeout=60.0,
         connector=connector_of(arguments),
     )
-    code = with_table(cluster_options, finish)
-    _print_next_steps(layout, domain, is_complete=code == DONE)
-    return code
+
+    async def finish(table: Table, environment: Environment) -> int:
+        async with open_cloud(environment, layout, options.timeout) as directory:
+            cloud = Cloud(table, environment, read_cluster(layout), directory=directory)
+            if name:
+                await _create_administrator(cloud.accounts, name, password)
+            # Nothing is looked up before the records exist, because name servers would remember that.
+            if provider and not await _setup_dns.connect(
+                environment, directory, provider, arguments
+            ):
+                return FAILED
+            await show_network(environment, layout)
+            is_complete = await check_cloud(cloud, options)
+            if arguments.invite:
+                await _invite(MachineInvitations(environment, directory), layout, arguments.invite)
+        return DONE if is_complete else FAILED
+
+    return with_table(options, finish)
+
+
+def _check_invite(arguments: argparse.Namespace, present: Topology | None) -> None:
+    if not 0 <= arguments.invite <= _MAX_INVITED:
+        raise ConfigurationError(f"--invite {arguments.invite}: must be from 0 to {_MAX_INVITED}")
+    address = arguments.advertise or (present.public_host if present else "127.0.0.1")
+    if arguments.invite and is_loopback(address):
+        raise ConfigurationError(
+            "--invite needs --advertise with the address at which other machines reach this one"
+        )
 
 
 def _machine_options(present: Topology | None, advertise: str | None) -> list[str]:
@@ -219,21 +271,6 @@ def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None
 def _data_option(layout: Layout) -> str:
     """Return the option with which other commands find the cloud."""
     return f"--data {shlex.quote(str(layout.root))}"
-
-
-def _ask(question: str, default: str = "", check: Callable[[str], str] = str) -> str:
-    """Ask until `check` accepts the answer, and return its result.
-
-    Return the default if stdin is not a terminal.
-    """
-    if not sys.stdin.isatty():
-        return default
-    hint = f" [{default}]" if default else ""
-    while True:
-        try:
-            return check(input(f"{question}{hint}: ").strip() or default)
-        except ConfigurationError as error:
-            print(error)
 
 
 def _check_dns_name(text: str, example: str) -> str:
@@ -363,7 +400,7 @@ class SetupFailed(PennCloudError):
     """Another command failed."""
 
 
-# -- accounts, DNS and certificate -------------------------------------------------------------------
+# -- accounts and further machines -------------------------------------------------------------------
 
 
 async def _create_administrator(accounts: Accounts, name: str, password: str) -> None:
@@ -377,30 +414,7 @@ async def _create_administrator(accounts: Accounts, name: str, password: str) ->
         print(f"Created the administrator {name}")
 
 
-async def _check(table: Table, environment: Environment, arguments: argparse.Namespace) -> int:
-    """Check the DNS records, and order a certificate if the cloud has none. Return the exit code."""
-    cluster, smtp = read_cluster(Layout.at(arguments.data)), smtp_section(arguments)
-    [hostname, *_] = cluster.acme_names
-    dns = DnsClient(connector_of(arguments).public_resolver(environment, smtp.resolver))
-    checker = record_checker(
-        Cloud(table, environment, cluster), arguments, cluster.domain, smtp.hostname or hostname
-    )
-    checks = await checker.check()
-    print(
-        f"\nDNS records of {cluster.domain}:\n{records_as_text(checks, await checker.advice())}\n"
-    )
-    try:
-        has_address = await dns.ipv4_addresses(hostname) or await dns.ipv6_addresses(hostname)
-    except LookupFailed:
-        has_address = []
-    has_certificate = False
-    if not has_address:
-        print(f"Certificate: none until {hostname} has an address in DNS")
-    else:
-        try:
-            renewal = CertificateRenewal(environment, table, cluster)
-            has_certificate = await renewal.renew(ignore_pause=True)
-            print(f"Certificate: {'ok' if has_certificate else 'a server is ordering it'}")
-        except OrderFailed as error:
-            print(f"Certificate: none: {error}")
-    return DONE if has_certificate and all(each.status == "ok" for each in checks) else FAILED
+async def _invite(invitations: MachineInvitations, layout: Layout, count: int) -> None:
+    print("\nRun one of these on each further machine, within an hour. Keep them secret:")
+    for _ in range(count):
+        print(f"{(await invitations.create(actor())).command} {_data_option(layout)}")

@@ -1,6 +1,6 @@
 """The cloud keeps its own records at a provider of DNS.
 
-- `admin`: the use cases. They change the `state`, which is a record.
+- `admin`: the use cases. They change the `state`, which is a record. `calls` offers them to frontends.
 - `duty`, `leader`: the agent with the `lease` probes the machines and runs the `keeper`.
 - `wanted`, `plan`, `addresses`: the decisions, without I/O. `machine` and `survey` read their inputs.
 - `zones`: the interface of providers, for `rfc2136` and `lexicon`.

@@ -22,18 +22,23 @@ from penncloud.deploy.dns.machine import (
 from penncloud.deploy.dns.plan import Owned
 from penncloud.deploy.dns.state import Challenges, Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts, Survey
-from penncloud.deploy.dns.wanted import challenge_name
 from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.services.cluster.dns_report import PROVIDERS, RECORD, DnsReport, read_dns_report
+from penncloud.services.cluster.dns_report import (
+    MAX_TTL_S,
+    PROVIDERS,
+    RECORD,
+    DnsReport,
+    challenge_name,
+    read_dns_report,
+)
 from penncloud.services.cluster.floating_address import Floating, read_floating
 from penncloud.store.coordinator.records import update_record
 from penncloud.store.table import Unavailable
 
 APPLY_TIMEOUT_S: Final = 120.0
-MAX_TTL_S: Final = 86_400
 MAX_KEY_CHARS: Final = 16 * 1024
 MAX_ADDRESSES: Final = 4
 # SPF permits ten lookups (RFC 7208, 4.6.4).
@@ -119,7 +124,10 @@ class DnsAdmin:
     async def set_challenges(self, texts: Mapping[str, Sequence[str]]) -> None:
         """Replace the texts for ACME, by host, and wait for the provider. A frontend may ask for this."""
         wanted = {host: sorted(set(each)) for host, each in texts.items() if each}
-        certified = self._machine.site().certified_hosts
+        owned = (await read_state(self._cloud)).owned.values()
+        # The aliases, such as mta-sts, lead to the cloud anyway.
+        aliases = [each.record.name for each in owned if each.kind == "CNAME"]
+        certified = [*self._machine.site().certified_hosts, *aliases]
         for host, values in wanted.items():
             if host not in certified:
                 raise ConfigurationError(f"{host} is not in acme_names")
@@ -168,7 +176,7 @@ class DnsAdmin:
     async def _connecting(
         self, connection: Connection, addresses: Sequence[str]
     ) -> Callable[[DnsState], DnsState]:
-        _check(connection)
+        check_connection(connection)
         floating = await read_floating(self._cloud)
 
         def connected(state: DnsState) -> DnsState:
@@ -215,7 +223,7 @@ async def open_dns_admin(
         yield DnsAdmin(machine)
 
 
-def _check(connection: Connection) -> None:
+def check_connection(connection: Connection) -> None:
     provider = connection.provider
     kind = PROVIDERS.get(provider.name)
     if kind is None:
@@ -239,15 +247,21 @@ def _with_addresses(
     state: DnsState, machine: str, texts: Sequence[str], floating: Floating | None
 ) -> DnsState:
     """All machines with a floating address have one router, so its earlier address ends for all."""
+    addresses = parse_addresses(texts)
+    router = router_addresses(floating, state.addresses)
+    given = {name: [x for x in its if x not in router] for name, its in state.addresses.items()}
+    given[machine] = addresses
+    return structs.replace(state, addresses={name: each for name, each in given.items() if each})
+
+
+def parse_addresses(texts: Sequence[str]) -> list[str]:
+    """Return the public addresses of one machine. Raises ConfigurationError."""
     addresses = sorted(
         {_parse_address(x) for text in texts for x in text.replace(",", " ").split() or [text]}
     )
     if len(addresses) > MAX_ADDRESSES:
         raise ConfigurationError(f"a machine can have up to {MAX_ADDRESSES} addresses")
-    router = router_addresses(floating, state.addresses)
-    given = {name: [x for x in its if x not in router] for name, its in state.addresses.items()}
-    given[machine] = addresses
-    return structs.replace(state, addresses={name: each for name, each in given.items() if each})
+    return addresses
 
 
 def _parse_address(text: str) -> str:

@@ -26,7 +26,7 @@ from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.dns.wanted import Site
 from penncloud.deploy.dns.zones import Zones, is_within
 from penncloud.deploy.layout import Layout
-from penncloud.platform.addresses import is_loopback, is_public
+from penncloud.platform.addresses import default_route_addresses, is_loopback, is_public
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.platform.environment import Environment
@@ -172,7 +172,7 @@ class Machine:
 
     async def _addresses_of(self, host: str) -> list[str]:
         if is_loopback(host) and self._listens_everywhere:
-            return _address_of_default_route()
+            return default_route_addresses()[:1]
         with suppress(ValueError):
             return [str(ip_address(host.strip("[]")))]
         now: float = self.environment.reactor.seconds()
@@ -225,11 +225,3 @@ def machine_names(view: ClusterView) -> list[str]:
 
 def _name(text: str) -> str:
     return ascii_domain(text.removesuffix(".")).lower()
-
-
-def _address_of_default_route() -> list[str]:
-    """Connecting a UDP socket only chooses the route, and sends nothing."""
-    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as unused:
-        unused.connect(("203.0.113.1", 9))
-        return [unused.getsockname()[0]]
-    return []

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
 
 import msgspec
 
 from penncloud.deploy.dns import STATE_RECORD
 from penncloud.deploy.dns.addresses import Rotation
 from penncloud.deploy.dns.plan import Owned
-from penncloud.services.cluster.dns_report import PROVIDERS, Provider
+from penncloud.services.cluster.dns_report import DEFAULT_TTL_S, PROVIDERS, Provider
 from penncloud.store.coordinator.records import RecordReader, Records, read_record, update_record
-
-DEFAULT_TTL_S: Final = 30
 
 
 class Connection(msgspec.Struct, frozen=True):

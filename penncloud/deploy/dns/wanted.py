@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 from attrs import frozen
 
 from penncloud.platform.dns_record import DnsRecord
+from penncloud.services.cluster.dns_report import challenge_name
 from penncloud.services.mail.authentication import wanted_records as records
 from penncloud.services.mail.authentication.sts_policies import Policy
 
@@ -85,10 +86,6 @@ def wanted_slots(wishes: Wishes) -> list[Slot]:
             Slot("ACME", name, [DnsRecord(name, "TXT", x) for x in texts], (), wishes.ttl_s)
         )
     return [each for each in slots if not (each.kind == "CNAME" and each.name in site.hosts)]
-
-
-def challenge_name(host: str) -> str:
-    return f"_acme-challenge.{host}"  # RFC 8555, 8.4
 
 
 def _address_slot(wishes: Wishes, host: str) -> Slot:

@@ -1,4 +1,4 @@
-"""What frontends ask of agents about the network and DNS. `deploy.network_calls` answers."""
+"""Calls from frontends to agents. `deploy.network_calls` answers these, and those of `dns_calls`."""
 
 from __future__ import annotations
 

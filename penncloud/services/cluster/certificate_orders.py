@@ -5,7 +5,7 @@ The library `acme` blocks, so its functions run in threads, for a few seconds at
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
@@ -36,6 +36,7 @@ _STEP_TIMEOUT_S: Final = 90.0
 _POLL_S: Final = 3.0
 _POLL_PAUSE_S: Final = 1.0
 _MAX_ERROR_CHARACTERS: Final = 2000
+_CHALLENGES: Final = {"HTTP": challenges.HTTP01, "DNS": challenges.DNS01}
 
 
 class OrderFailed(PennCloudError):
@@ -95,14 +96,16 @@ async def order_certificate(
     email: str,
     key: str,
     names: Sequence[str],
-    publish: Callable[[Mapping[str, str]], Awaitable[object]],
+    publish: Callable[[Mapping[str, str], Mapping[str, str]], Awaitable[object]],
+    by_dns: Collection[str] = (),
     replaced_chain: str = "",
 ) -> str:
     """Return a certificate for `key` and host `names`, with its chain, in PEM format. Raises OrderFailed.
 
     authority: URL of its directory.
     account_key: identifies the account, which is created if it does not exist.
-    publish: makes the responses to challenges available, by token.
+    publish: makes the responses to challenges available: those for HTTP by token, those for DNS by name.
+    by_dns: the names to prove with DNS instead of HTTP.
     replaced_chain: the certificate of this authority that is renewed.
     """
     run = environment.run_in_thread
@@ -114,10 +117,18 @@ async def order_certificate(
         order = await run(client.new_order, crypto_util.make_csr(key.encode(), list(names)))
         # The authority may remember that a name was verified.
         pending = [one for one in order.authorizations if one.body.status != messages.STATUS_VALID]
-        found = [_http_challenge(authorization) for authorization in pending]
-        answers = [(one, *one.response_and_validation(client.net.key)) for one in found]
-        await publish({one.chall.encode("token"): text for one, _, text in answers})
-        for challenge, response, _ in answers:
+        answers, for_http, for_dns = [], {}, {}
+        for authorization in pending:
+            name = authorization.body.identifier.value
+            challenge = _challenge(authorization, "DNS" if name in by_dns else "HTTP")
+            response, text = challenge.response_and_validation(client.net.key)
+            answers.append((challenge, response))
+            if name in by_dns:
+                for_dns[name] = text
+            else:
+                for_http[challenge.chall.encode("token")] = text
+        await publish(for_http, for_dns)
+        for challenge, response in answers:
             await run(client.answer_challenge, challenge, response)
         order = await _complete(environment, client.poll_authorizations, order)
         order = await run(client.begin_finalization, order)
@@ -168,12 +179,12 @@ def _log_in(network: ClientNetwork, authority: str, email: str) -> ClientV2:
     return client
 
 
-def _http_challenge(authorization: messages.AuthorizationResource) -> messages.ChallengeBody:
+def _challenge(authorization: messages.AuthorizationResource, kind: str) -> messages.ChallengeBody:
     for challenge in authorization.body.challenges:
-        if isinstance(challenge.chall, challenges.HTTP01):
+        if isinstance(challenge.chall, _CHALLENGES[kind]):
             return challenge
     name = authorization.body.identifier.value
-    raise OrderFailed(f"{name}: the certificate authority does not offer HTTP challenges")
+    raise OrderFailed(f"{name}: the certificate authority does not offer {kind} challenges")
 
 
 async def _complete(

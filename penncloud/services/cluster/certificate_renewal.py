@@ -6,7 +6,7 @@ the one that changes `RenewalState` first orders the certificate.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -30,6 +30,8 @@ from penncloud.services.cluster.certificates import (
     public_names,
     read_certificate,
 )
+from penncloud.services.cluster.dns_calls import DnsCallFailed
+from penncloud.services.cluster.dns_challenges import DnsChallenges
 from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
 from penncloud.services.mail.authentication.sts_policies import leads_to
 from penncloud.store.table import Conflict, Table
@@ -47,6 +49,8 @@ _MAX_RETRY_AFTER_S: Final = 86400.0
 _SUCCESS_PAUSE_S: Final = 3600.0
 # If an order with the names for mail programs fails, it is repeated at once without them. They wait so long.
 _APP_HOSTS_PAUSE_S: Final = 86400.0
+# Another kind of challenge does not help against these.
+_ERRORS_OF_AUTHORITY: Final = ("rateLimited", "serverInternal", "unavailable")
 
 
 def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
@@ -60,19 +64,26 @@ def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
 class CertificateRenewal:
     """Renews the certificate.
 
-    With `dns`, it adds the names for MTA-STS and for mail programs that resolve to the cloud.
+    With `dns`, it adds the names for MTA-STS and for mail programs that resolve to the cloud. With
+    `challenges`, it proves the names that the cloud keeps at a provider with DNS, or else with HTTP.
     """
 
     log = Logger()
 
     def __init__(
-        self, environment: Environment, table: Table, cluster: Cluster, dns: DnsClient | None = None
+        self,
+        environment: Environment,
+        table: Table,
+        cluster: Cluster,
+        dns: DnsClient | None = None,
+        challenges: DnsChallenges | None = None,
     ) -> None:
         self._environment = environment
         self._table = table
         self._cluster = cluster
         self._row = CERTIFICATE_ROW.open(table)
         self._dns = dns
+        self._challenges = challenges
 
     async def renew(self, *, ignore_pause: bool = False) -> bool:
         """Order a certificate if it is due. Return whether the certificate in use is up to date.
@@ -97,6 +108,10 @@ class CertificateRenewal:
         with_app_hosts = now >= before.app_hosts_at
         if not (is_needed or policy_hosts or with_app_hosts):
             return True
+        by_dns = await self._challenges.hosts() if self._challenges else set()
+        # Connecting a provider is a remedy, so it ends the pause.
+        if by_dns and before.failures and not before.tried_dns:
+            ignore_pause |= before.error_type not in _ERRORS_OF_AUTHORITY
         if now < before.next_at and (before.is_ordering or not ignore_pause):
             return False
         started = msgspec.structs.replace(before, next_at=now + _ORDER_S, is_ordering=True)
@@ -111,7 +126,7 @@ class CertificateRenewal:
             optional = await self._leading_here(map(policy_host, domains))
             for_apps = await self._leading_here(app_hosts(domains)) if with_app_hosts else []
         try:
-            certificate = await self._order(present, optional + for_apps)
+            certificate = await self._order_either_way(present, optional + for_apps, by_dns)
         except PennCloudError as error:
             if for_apps:
                 self.log.warn(
@@ -129,7 +144,15 @@ class CertificateRenewal:
             retry_after_s = min(getattr(error, "retry_after_s", 0.0), _MAX_RETRY_AFTER_S)
             next_at = environment.now() + max(_pause_s(failures, present), retry_after_s)
             await self._finish(
-                RenewalState(next_at, False, failures, str(error), error_type, before.app_hosts_at)
+                RenewalState(
+                    next_at,
+                    False,
+                    failures,
+                    str(error),
+                    error_type,
+                    before.app_hosts_at,
+                    bool(by_dns),
+                )
             )
             raise
         await self._row.put(CURRENT, certificate)
@@ -149,8 +172,36 @@ class CertificateRenewal:
                         found.append(name)
         return found
 
+    async def _order_either_way(
+        self, present: PublicCertificate | None, optional: Sequence[str], by_dns: Collection[str]
+    ) -> PublicCertificate:
+        """The provider may be down, or serve only a private network. Port 80 may work then."""
+        from penncloud.services.cluster.certificate_orders import OrderFailed
+
+        if self._challenges is None or not by_dns:
+            return await self._order(present, optional)
+        try:
+            return await self._order(present, optional, by_dns)
+        except DnsCallFailed as error:
+            reason = str(error)
+        except OrderFailed as error:
+            if error.retry_after_s or error.error_type in _ERRORS_OF_AUTHORITY:
+                raise
+            reason = str(error)
+        finally:
+            await self._challenges.remove()
+        self.log.warn("no certificate with DNS, trying HTTP: {reason}", reason=reason)
+        try:
+            return await self._order(present, optional)
+        except OrderFailed as error:
+            text = f"with DNS: {reason}; with HTTP: {error}"
+            raise OrderFailed(text, error.error_type, error.retry_after_s) from error
+
     async def _order(
-        self, present: PublicCertificate | None, optional: Sequence[str]
+        self,
+        present: PublicCertificate | None,
+        optional: Sequence[str],
+        by_dns: Collection[str] = (),
     ) -> PublicCertificate:
         # Other servers and most frontends never need this code.
         from penncloud.services.cluster.certificate_orders import generate_key, order_certificate
@@ -169,6 +220,7 @@ class CertificateRenewal:
             key=key,
             names=names,
             publish=self._publish,
+            by_dns=by_dns,
             replaced_chain=replaced_chain,
         )
         certificate = x509.load_pem_x509_certificate(chain.encode())
@@ -188,8 +240,10 @@ class CertificateRenewal:
         await self._row.put(ACCOUNT, new_key)
         return new_key
 
-    async def _publish(self, responses: Mapping[str, str]) -> None:
-        await self._row.put(CHALLENGES, dict(responses))
+    async def _publish(self, for_http: Mapping[str, str], for_dns: Mapping[str, str]) -> None:
+        await self._row.put(CHALLENGES, dict(for_http))
+        if self._challenges is not None and for_dns:
+            await self._challenges.publish(for_dns)
 
     async def _finish(self, state: RenewalState) -> None:
         await self._row.put(RENEWAL, state)

@@ -1,7 +1,7 @@
 """The public certificate, which all servers use for browsers, mail programs and other mail servers.
 
 The authority verifies a host name by requesting /.well-known/acme-challenge/TOKEN there (RFC 8555, 8.3). Any
-frontend can respond, because the responses are in the store.
+frontend can respond, because the responses are in the store. `dns_challenges` is the other way.
 """
 
 from __future__ import annotations
@@ -37,6 +37,10 @@ MAX_STARTUP_WAIT_S: Final = 15.0
 _DEFAULT_REMEDY: Final = (
     "check that the DNS records (A and AAAA) of all names lead to the load balancer, and that its"
     " ports 80 and 443 can be reached from the internet"
+)
+_DNS_REMEDY: Final = (
+    "see `penncloud dns status`, and check that the internet asks this provider for the domain; or let"
+    " port 80 be reached from the internet"
 )
 _REMEDIES: Final = {
     "dns": "correct the DNS records of the name, or remove it from acme_names in [cluster]",
@@ -81,11 +85,12 @@ class RenewalState(msgspec.Struct, frozen=True):
     error: str = ""
     error_type: str = ""
     app_hosts_at: float = 0.0  # Unix time until which orders leave out the names for mail programs
+    tried_dns: bool = False  # whether a provider of DNS was connected at the last failure
 
     @property
     def remedy(self) -> str:
         """Advice for the administrators on correcting the error."""
-        return _REMEDIES.get(self.error_type, _DEFAULT_REMEDY)
+        return _REMEDIES.get(self.error_type, _DNS_REMEDY if self.tried_dns else _DEFAULT_REMEDY)
 
 
 CERTIFICATE_ROW: Final = RowKind("certificate", "The public certificate.")

@@ -13,6 +13,9 @@ from penncloud.store.coordinator.records import PUBLIC, RecordReader, read_recor
 
 RECORD: Final = f"{PUBLIC}dns"
 SUBJECT: Final = "DNS"
+DEFAULT_TTL_S: Final = 30
+MAX_TTL_S: Final = 86_400
+_SHOWN_KEY_CHARS: Final = 50
 
 EntryState = Literal["ok", "change", "foreign", "waiting", "failed"]
 
@@ -88,6 +91,20 @@ class Entry(msgspec.Struct, frozen=True):
     def needs_consent(self) -> bool:
         return bool(self.foreign)
 
+    def lines(self) -> list[tuple[str, str]]:
+        """Return a word for the state and a text for each value, as commands and pages show them."""
+        unchanged = {"foreign": "wanted", "waiting": "waiting"}.get(self.state, "ok")
+        lines = [("foreign", each) for each in self.foreign]
+        lines += [("remove", each) for each in self.remove]
+        lines += [("add" if each in self.add else unchanged, each) for each in self.wanted]
+        if self.id.startswith("DKIM:"):
+            lines = [(what, f"{text[:_SHOWN_KEY_CHARS]}...") for what, text in lines]
+        if self.state == "failed" or (self.reason and not lines):
+            lines.append((self.state, self.reason))
+        elif self.reason:
+            lines[-1] = ("waiting", f"{lines[-1][1]} ({self.reason})")
+        return lines
+
 
 class MachineEntry(msgspec.Struct, frozen=True):
     """A machine with its public addresses.
@@ -141,9 +158,13 @@ class DnsReport(msgspec.Struct, frozen=True):
                 problems.append((f"{name} {where}: {machine.problem}", status, name))
         if self.notes:
             problems.append(("; ".join(self.notes), status, "notes"))
-        return [Finding("warn", SUBJECT, *each) for each in problems] or [
+        return [Finding("warn", SUBJECT, *each, url="/admin/dns") for each in problems] or [
             Finding("ok", SUBJECT, f"the cloud keeps its records with {self.provider}")
         ]
+
+
+def challenge_name(host: str) -> str:
+    return f"_acme-challenge.{host}"  # RFC 8555, 8.4
 
 
 def decode_dns_report(data: bytes) -> DnsReport | None:

@@ -15,6 +15,7 @@ from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.cluster.certificates import CERTIFICATE_ROW
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
+from penncloud.services.cluster.dns_challenges import DnsChallenges
 from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.cluster.floating_address import read_placement
 from penncloud.services.cluster.history import HISTORY, History
@@ -52,8 +53,12 @@ class ClusterFeature(Feature):
         self._environment = common.environment
         self._now = common.environment.now
         self._has_certificate = bool(common.cluster.acme_names)
+        dns, directory = common.outside.dns, common.directory
+        challenges = (
+            None if directory is None else DnsChallenges(common.environment, directory, dns)
+        )
         self.renewal = CertificateRenewal(
-            common.environment, common.table, common.cluster, common.outside.dns
+            common.environment, common.table, common.cluster, dns, challenges
         )
         self._warnings = CertificateWarnings(
             common.environment,

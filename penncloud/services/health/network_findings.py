@@ -147,7 +147,7 @@ class NetworkCheck:
     def _reason_not_to_probe(self) -> str:
         if not self._smtp.probe_domains:
             return "probe_domains in [smtp] is empty"
-        # A trial contacts nobody whom its administrator has not named.
+        # Trial clouds connect only to servers that were configured.
         domain = self._domain.lower().removesuffix(".")
         is_trial = "." not in domain or f".{domain}".endswith(_RESERVED_DOMAINS)
         if is_trial and self._smtp.probe_domains == Smtp().probe_domains:

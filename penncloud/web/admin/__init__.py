@@ -18,6 +18,7 @@ from penncloud.web.admin._audit import AuditPages
 from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
+from penncloud.web.admin._dns import DnsPages
 from penncloud.web.admin._graphs import HistoryPages
 from penncloud.web.admin._groups import GroupPages
 from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
@@ -70,6 +71,10 @@ def _mount_machines(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/add-machine")(machines.show)
     post("/admin/add-machine")(machines.invite)
     post("/admin/add-machine/revoke")(machines.revoke)
+
+    dns = DnsPages(context)
+    get("/admin/dns")(dns.show)
+    post("/admin/dns/<action>")(dns.change)
 
 
 def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:

@@ -153,3 +153,36 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("The passwords do not match", output)
         self.assertEqual(self.input, "correct horse\n")
         self.assertEqual(list(answers), [])
+
+    def test_invalid_options_for_dns_and_machines_start_nothing(self) -> None:
+        key = Path(self.mktemp())
+        key.write_text("token")
+        gandi = f"--dns=gandi --dns-key-file={key}"
+        for options, error in {
+            "--dns=gandi": "--dns-key-file is missing",
+            f"--dns-key-file={key}": "name the provider",
+            "--dns=gandi --dns-key-file=-": "must be in a file",
+            f"{gandi}.missing": ".missing",
+            f"--dns=rfc2136 --dns-key-file={key}": "the server is missing",
+            f"{gandi} --dns-address=router": "not an IP address",
+            "--invite=2": "needs --advertise",
+            "--invite=-1 --advertise=192.0.2.1": "must be from 0",
+        }.items():
+            self.assertIn(error, self.setup_cloud("club.example", *options.split()))
+        self.assertEqual(self.commands, [])
+
+    def test_provider_is_asked_for_until_the_answers_are_valid(self) -> None:
+        key = Path(self.mktemp())
+        key.write_text("token")
+        answers = iter(["", "", "", "bind", "PowerDNS", "", "http://127.0.0.1", "none", str(key)])
+        self.patch(getpass, "getpass", lambda _: "correct horse")
+        self.patch(builtins, "input", lambda _: next(answers))
+
+        def up(command: list[str], **_: Any) -> subprocess.CompletedProcess[str]:
+            self.layout.create()
+            write_configuration(self.layout, plan_topology(Options(), None, all_free), [])
+            return subprocess.CompletedProcess(command, 0)
+
+        self.patch(subprocess, "run", up)
+        self.assertIn("Type one of these", self.setup_cloud("club.example", stdin=Terminal()))
+        self.assertEqual(list(answers), [])

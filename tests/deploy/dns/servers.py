@@ -32,6 +32,8 @@ def tsig_key():
 
 
 class _Server:
+    host = "127.0.0.1"
+
     def __init__(self, case, program):
         if shutil.which(program) is None:
             raise SkipTest(f"{program} is not installed")
@@ -49,7 +51,7 @@ class _Server:
         def listens():
             assert self._process.poll() is None, (self.directory / "log").read_text()
             with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
+                return probe.connect_ex((self.host, port)) == 0
 
         wait_until(listens, f"{command[0]} did not start", PATIENCE_S)
 
@@ -61,31 +63,37 @@ class _Server:
         """Return the values with which the name server answers."""
         with suppress(OSError, EOFError, dns.exception.Timeout):
             question = dns.message.make_query(name, kind)
-            answer = dns.query.tcp(question, "127.0.0.1", PATIENCE_S, self.port).answer
+            answer = dns.query.tcp(question, self.host, PATIENCE_S, self.port).answer
             return sorted(each.to_text() for found in answer for each in found)
         return []
 
 
 class Bind(_Server):
-    """`records` are lines of the first zone. The key may change records of the `types`."""
+    """`records` are lines of the first zone. The key may change records of the `types`.
 
-    def __init__(self, case, records="", types="ANY"):
+    In a network namespace, it can have port 53 of `host`. `zones` has the lines of further zones by name.
+    """
+
+    def __init__(self, case, records="", types="ANY", host="", zones=()):
         super().__init__(case, "named")
-        self.provider = Provider("rfc2136", tsig_key(), f"127.0.0.1:{self.port}")
+        if host:
+            self.host, self.port = host, 53
+        zones = dict(zip(ZONES, (records, ""), strict=True)) | dict(zones)
+        self.provider = Provider("rfc2136", tsig_key(), f"{self.host}:{self.port}")
         text = f"""{self.provider.key} controls {{ }};
             options {{
                 directory "{self.directory}"; pid-file none; session-keyfile none;
-                listen-on port {self.port} {{ 127.0.0.1; }}; listen-on-v6 {{ none; }};
+                listen-on port {self.port} {{ {self.host}; }}; listen-on-v6 {{ none; }};
                 recursion no; dnssec-validation no; notify no; allow-transfer {{ none; }};
             }};"""
-        for zone, lines in zip(ZONES, (records, ""), strict=True):
-            start = "$TTL 3600\n@ SOA ns root 1 60 60 600 5\n@ NS ns\nns A 127.0.0.1\n"
+        for zone, lines in zones.items():
+            start = f"$TTL 3600\n@ SOA ns root 1 60 60 600 5\n@ NS ns\nns A {self.host}\n"
             (self.directory / zone).write_text(f"{start}{lines}\n")
             policy = f"update-policy {{ grant penncloud zonesub {types}; }};"
             text += f'zone "{zone}" {{ type primary; file "{zone}"; {policy} }};\n'
         (self.directory / "named.conf").write_text(text)
         self._start(["named", "-g", "-n1", "-c", str(self.directory / "named.conf")], self.port)
-        wait_until(lambda: all(self.lookup(x, "SOA") for x in ZONES), "no zones", PATIENCE_S)
+        wait_until(lambda: all(self.lookup(x, "SOA") for x in zones), "no zones", PATIENCE_S)
 
 
 class PowerDns(_Server):

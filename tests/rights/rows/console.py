@@ -102,6 +102,10 @@ OPERATIONS = [
     only("POST /admin/add-machine( password=right|/revoke id=$machine)"),
     only(f'(GET|POST) {V1}/machine-invitations {{"password": "right"}}'),
     only(f"DELETE {V1}/machine-invitations/$machine"),
+    only("GET /admin/dns"),
+    # This cloud has no agent, which only administrators get to know.
+    only("POST /admin/dns/(preview provider=gandi|connect ticket=a|disconnect)", status=409),
+    only("POST /admin/dns/(replace replace=MX:a|addresses machine=machine-1)", status=409),
 ]
 
 SECTIONS = [

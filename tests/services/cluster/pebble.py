@@ -22,21 +22,25 @@ class Pebble:
     """Runs until `stop`. All host names have the address 127.0.0.1.
 
     It verifies them at `http_port`, by default a free one. `ca` is the path of the authority that has signed
-    the certificate of its own server, and `dns` the address (host:port) of the name server.
+    the certificate of its own server, and `dns` the address (host:port) of the name server. In a network
+    namespace, it can listen on another `host`, and ask another name server.
     """
 
-    def __init__(self, directory: str, http_port: int = 0) -> None:
+    def __init__(
+        self, directory: str, http_port: int = 0, host: str = "127.0.0.1", dns: str = ""
+    ) -> None:
         authority = TestAuthority(directory)
-        authority.issue("http", "pebble", "127.0.0.1")
+        authority.issue("http", "pebble", host)
+        self._host = host
         self.ca = str(authority.out / "ca.pem")
         port = free_ports(6)
-        self.url = f"https://127.0.0.1:{port}/dir"
+        self.url = f"https://{host}:{port}/dir"
         self.http_port = http_port or port + 1
-        self.dns = f"127.0.0.1:{port + 2}"
+        self.dns = dns or f"127.0.0.1:{port + 2}"
         self._management_port = port + 3
         configuration = {
-            "listenAddress": f"127.0.0.1:{port}",
-            "managementListenAddress": f"127.0.0.1:{self._management_port}",
+            "listenAddress": f"{host}:{port}",
+            "managementListenAddress": f"{host}:{self._management_port}",
             "certificate": str(authority.out / "pebble.pem"),
             "privateKey": str(authority.out / "pebble.key"),
             "httpPort": self.http_port,
@@ -52,17 +56,17 @@ class Pebble:
         with (Path(directory) / "pebble.log").open("w") as log:
             self._processes = [
                 subprocess.Popen(command, env=environment, stdout=log, stderr=log)
-                for command in (name_server, server)
+                for command in ([server] if dns else [name_server, server])
             ]
         wait_until(self._is_ready, "Pebble did not start", PATIENCE_S)
 
     def _is_ready(self) -> bool:
         with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", self._management_port)) == 0
+            return probe.connect_ex((self._host, self._management_port)) == 0
 
     def root(self) -> str:
         """Return the certificate of the authority that signs the ordered certificates, in PEM format."""
-        url = f"https://127.0.0.1:{self._management_port}/roots/0"
+        url = f"https://{self._host}:{self._management_port}/roots/0"
         context = ssl.create_default_context(cafile=self.ca)
         with urllib.request.urlopen(url, context=context, timeout=PATIENCE_S) as response:
             return str(response.read().decode())

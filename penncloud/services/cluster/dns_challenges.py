@@ -1,0 +1,98 @@
+"""Proves to a certificate authority that names are the cloud's, with TXT records (RFC 8555, 8.4)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from attrs import frozen
+from twisted.internet.task import deferLater
+
+from penncloud.platform.dns import DNS_PORT, DnsClient, LookupFailed, configured_resolver
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.endpoints import address_text
+from penncloud.services.base.concurrency import gather
+from penncloud.services.cluster.dns_calls import SetDnsChallenges, call_dns
+from penncloud.services.cluster.dns_report import challenge_name, read_dns_report
+from penncloud.store.client.directory import ServerDirectory
+
+# The longest wait for the name servers of a zone. It also applies if none of them can be asked.
+MAX_SPREAD_S: Final = 90.0
+# With anycast, the authority reaches other copies of a name server than we do.
+_MARGIN_S: Final = 5.0
+_POLL_S: Final = 2.0
+_MAX_SERVERS: Final = 8
+
+
+@frozen
+class DnsChallenges:
+    """Methods raise PennCloudError."""
+
+    _environment: Environment
+    _directory: ServerDirectory
+    _dns: DnsClient | None
+
+    async def hosts(self) -> set[str]:
+        """Return the names that the cloud keeps at a provider."""
+        report = await read_dns_report(self._directory)
+        return {
+            each.name
+            for each in (report.entries if report else ())
+            if each.id.startswith("A:") or (each.id.startswith("CNAME:") and each.state == "ok")
+        }
+
+    async def publish(self, texts: Mapping[str, str]) -> None:
+        """Publish a text for each host, and wait until the authority can find them."""
+        call = SetDnsChallenges({host: [text] for host, text in texts.items()})
+        await call_dns(self._environment, self._directory, call)
+        clock = self._environment.reactor
+
+        def ask(address: str) -> DnsClient:
+            return DnsClient(configured_resolver(clock, address_text(address, DNS_PORT)))
+
+        dns = self._dns or DnsClient(configured_resolver(clock))
+        await gather(wait_for_challenge(clock, dns, ask, *each) for each in texts.items())
+
+    async def remove(self) -> None:
+        with suppress(PennCloudError):  # They also expire.
+            await call_dns(self._environment, self._directory, SetDnsChallenges({}))
+
+
+async def wait_for_challenge(
+    clock: Any, dns: DnsClient, ask: Callable[[str], DnsClient], host: str, text: str
+) -> None:
+    """Wait until all name servers of `host` that answer have the text, or for `MAX_SPREAD_S`.
+
+    `ask` returns a new client for a server's address. A cache would remember that the text is missing.
+    """
+
+    async def has_text(address: str) -> bool | None:
+        with suppress(LookupFailed):
+            return text in await ask(address).texts(challenge_name(host))
+        return None
+
+    deadline = clock.seconds() + MAX_SPREAD_S
+    servers = await _name_servers(dns, host)
+    while clock.seconds() < deadline:
+        if set(await gather(map(has_text, servers))) - {None} == {True}:
+            await deferLater(clock, _MARGIN_S)
+            return
+        await deferLater(clock, _POLL_S)
+
+
+async def _name_servers(dns: DnsClient, name: str) -> list[str]:
+    """Return an address of each server of the zone that has the name."""
+
+    async def first_address(host: str) -> str:
+        with suppress(LookupFailed, IndexError):
+            return str((await dns.ipv4_addresses(host) or await dns.ipv6_addresses(host))[0])
+        return ""
+
+    with suppress(LookupFailed):
+        while "." in name:
+            if hosts := await dns.name_servers(name):
+                return list(filter(None, await gather(map(first_address, hosts[:_MAX_SERVERS]))))
+            name = name.partition(".")[2]
+    return []

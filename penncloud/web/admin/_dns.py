@@ -1,0 +1,105 @@
+"""Admin page that connects a provider of DNS, and shows the records that the cloud keeps there."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.addresses import is_public
+from penncloud.services.base.concurrency import both
+from penncloud.services.cluster import dns_calls as calls
+from penncloud.services.cluster.dns_report import (
+    DEFAULT_TTL_S,
+    MAX_TTL_S,
+    PROVIDERS,
+    Provider,
+    read_dns_report,
+)
+from penncloud.services.cluster.machine_invitations import MachineInvitations, NotInvited
+from penncloud.store.coordinator.machines import machine_of
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+# After a refusal, the forms have these again. The key and the password never return to the browser.
+_KEPT_FIELDS: Final = ("provider", "server", "ttl", "spf_includes", "machine", "addresses")
+
+
+class DnsPages(AdminPages):
+    tab = "dns"
+    done = {
+        "connect": "The cloud keeps its records.",
+        "replace": "The records are replaced.",
+        "addresses": "The addresses are saved.",
+        "disconnect": "The records stay as they are. Revoke the key at the provider.",
+        "stored": "The change is saved, but not in DNS yet.",
+    }
+
+    async def show(self, request: WebRequest, problem: str = "", action: str = "") -> bytes:
+        directory = self._context.directory
+        report, view = await both(read_dns_report(directory), directory.view())
+        form = request.form() if action else None
+        return self._page(
+            request,
+            "dns",
+            problem,
+            problem_status=409,
+            report=report,
+            machines=sorted({machine_of(each) for each in view.nodes if each.role == "agent"}),
+            has_password=await self._has_password(),
+            providers=PROVIDERS,
+            default_ttl_s=DEFAULT_TTL_S,
+            max_ttl_s=MAX_TTL_S,
+            is_public=is_public,
+            action=action,
+            typed={name: form.text(name, "") if form else "" for name in _KEPT_FIELDS},
+            chosen=form.all("replace") if form else [],
+        )
+
+    async def change(self, request: WebRequest, action: str) -> bytes:
+        context, call = self._context, _read_call(request, action)
+        if isinstance(call, calls.ReplaceDns) and not call.ids:
+            return await self.show(request, "Choose the records to replace.", action)
+        try:
+            answer = await calls.call_dns(context.environment, context.directory, call)
+        except calls.DnsCallFailed as error:
+            return await self.show(request, sentence(error).replace("`", ""), action)
+        report = answer.report
+        if answer.ticket:
+            return self._page(
+                request, "dns_preview", report=report, ticket=answer.ticket, is_public=is_public
+            )
+        is_done = action == "disconnect" or (report is not None and not report.has_failed)
+        return see_other(request, f"/admin/dns?done={action if is_done else 'stored'}")
+
+    async def _has_password(self) -> bool:
+        invitations = MachineInvitations(self._context.environment, self._context.directory)
+        try:
+            return (await invitations.list()).has_password
+        except NotInvited:
+            return False
+
+
+def _read_call(request: WebRequest, action: str) -> calls.DnsCall:
+    form, actor = request.form(), request.login.name
+    password = form.text("password", "")
+
+    def words(name: str) -> list[str]:
+        return form.text(name, "").replace(",", " ").split()
+
+    match action:
+        case "preview":
+            key = form.text("key", "").replace("\r\n", "\n")
+            provider = Provider(form.text("provider"), key, form.text("server", "").strip())
+            ttl_s = form.integer("ttl", DEFAULT_TTL_S, 1, MAX_TTL_S)
+            includes = tuple(each.removeprefix("include:") for each in words("spf_includes"))
+            return calls.PreviewDns(actor, password, provider, ttl_s, includes)
+        case "connect":
+            return calls.ConnectDns(actor, form.text("ticket"), form.all("replace"))
+        case "replace":
+            return calls.ReplaceDns(actor, password, form.all("replace"))
+        case "addresses":
+            return calls.SetDnsAddresses(actor, password, form.text("machine"), words("addresses"))
+        case "disconnect":
+            return calls.DisconnectDns(actor, password)
+    raise WebError(404, "There is no page at this address.")

@@ -1,0 +1,69 @@
+"""What a frontend can have an agent do in DNS."""
+
+from contextlib import nullcontext
+
+from penncloud.deploy.dns.calls import TICKET_S, DnsCalls
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.cluster import dns_calls as calls
+from penncloud.services.cluster.dns_challenges import DnsChallenges
+from tests.deploy.dns.cloud import CONNECTION, DOMAIN, HOST, CloudCase
+
+MX, OTHER = f"MX:{DOMAIN}", "5 mx.elsewhere.test."
+
+
+async def check_password(password):
+    if password != "right":
+        raise CallFailed("WRONG_PASSWORD", "wrong")
+
+
+class CallTests(CloudCase):
+    def setUp(self):
+        super().setUp()
+        self.calls = DnsCalls(self.environment, lambda: nullcontext(self.admin), check_password)
+        self.add(DOMAIN, "MX", OTHER)
+
+    def call(self, call):
+        return self.finish(self.calls.answer(call))
+
+    def preview(self, password="right"):
+        return self.call(calls.PreviewDns("ada", password, CONNECTION.provider, 30, ())).ticket
+
+    def test_wrong_password_reaches_no_provider_and_changes_nothing(self):
+        self.assertRaises(CallFailed, self.preview, "wrong")
+        self.assertEqual(self.zones.requests, 0)
+        before = self.connect()
+        for call in (
+            calls.ReplaceDns("ada", "wrong", [MX]),
+            calls.SetDnsAddresses("ada", "wrong", "machine-1", ["192.0.2.1"]),
+            calls.DisconnectDns("ada", "wrong"),
+        ):
+            self.assertRaises(CallFailed, self.call, call)
+        self.assertEqual(self.finish(self.admin.applied()).revision, before.revision)
+
+    def test_ticket_works_once_for_its_administrator_until_it_expires(self):
+        expired = self.preview()
+        self.clock.advance(TICKET_S)
+        for actor, ticket in (("ada", ""), ("ada", expired), ("bob", self.preview())):
+            self.assertRaises(CallFailed, self.call, calls.ConnectDns(actor, ticket, []))
+        self.assertEqual(self.zones.changes, 0)
+        connect = calls.ConnectDns("ada", self.preview(), [MX])
+        self.call(connect)
+        self.assertEqual(self.values(DOMAIN, "MX"), [f"10 {HOST}."])
+        self.assertRaises(CallFailed, self.call, connect)
+
+    def test_consent_covers_only_what_the_preview_has_shown(self):
+        ticket = self.preview()
+        self.add(DOMAIN, "MX", "7 later.elsewhere.test.")
+        self.assertRaises(PennCloudError, self.call, calls.ConnectDns("ada", ticket, [MX]))
+        self.assertEqual(self.zones.changes, 0)
+
+    def test_challenges_are_for_the_aliases_of_the_cloud_and_not_those_of_others(self):
+        own, foreign, texts = f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}", ["a" * 43]
+        self.add(foreign, "CNAME", "elsewhere.test.")
+        self.connect(replace=[MX])
+        hosts = self.finish(DnsChallenges(self.environment, self.directory, None).hosts())
+        self.assertEqual(hosts, {HOST, own, f"autodiscover.{DOMAIN}"})
+        self.call(calls.SetDnsChallenges({own: texts}))
+        self.assertEqual(self.values(f"_acme-challenge.{own}", "TXT"), texts)
+        self.assertRaises(ConfigurationError, self.call, calls.SetDnsChallenges({foreign: texts}))

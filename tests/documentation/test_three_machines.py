@@ -1,0 +1,179 @@
+"""Runs the commands of docs/running/three-machines.md on three containers with systemd.
+
+Their network has no way out. The test's own namespace in it has BIND, Pebble and another mail server.
+Without --long, there is only the first machine.
+"""
+
+import imaplib
+import re
+import smtplib
+import socket
+import ssl
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+import dkim
+from aiosmtpd.controller import Controller
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from tests.deploy.dns.servers import Bind
+from tests.disasters import disaster
+from tests.documentation.commands import commands
+from tests.documentation.generated import DOCS
+from tests.long import IS_LONG
+from tests.processes.machines import PASSWORD, Machines
+from tests.processes.systemd_machine import SystemdMachine, missing_requirement
+from tests.services.cluster.pebble import MISSING, Pebble
+from tests.waiting import PATIENCE_S, wait_until
+
+DOMAIN, HOST, OUTSIDE = "example.test", "cloud.example.test", "10.77.0.1"
+ADMIN, FRIEND = f"admin@{DOMAIN}", "friend@other.test"
+# Makes the repository. pip would install twistd with Twisted, and the libraries for browsers from npm.
+PREPARE = f"""source /opt/checkout/tests/documentation/_container.sh
+sed -i '/^\\[project.scripts\\]/a twistd = "twisted.scripts.twistd:run"' pyproject.toml
+git init -q
+git add -f -- . ':!tests' ':!docs' ':!bench' ':!*.pyc'
+git -c user.name=a -c user.email=a@example.test commit -qm all
+mv .git /root/origin
+cd /root
+rm -r penncloud
+echo nameserver {OUTSIDE} >/etc/resolv.conf
+systemctl set-environment REQUESTS_CA_BUNDLE=/etc/pebble.pem
+"""
+
+
+@disaster
+class ThreeMachinesTests(SynchronousTestCase):
+    def setUp(self):
+        if missing := MISSING or missing_requirement():
+            raise SkipTest(missing)
+        if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
+            raise SkipTest("requires the Python version of Debian or Ubuntu")
+        network = Machines(self, namespaces=True)
+        places = [network.new() for _ in range(3 if IS_LONG else 1)]
+        self.addresses = [each.host for each in places]
+        zones = {"other.test": "@ MX 10 ns", "0.77.10.in-addr.arpa": f"* PTR {HOST}."}
+        self.bind = Bind(self, host=OUTSIDE, zones=zones)
+        # It looks for HTTP challenges at a port on which nobody listens.
+        self.pebble = Pebble(self.mktemp(), host=OUTSIDE, dns=self.bind.provider.server)
+        self.addCleanup(self.pebble.stop)
+        self.received = []
+        other = Controller(
+            self, OUTSIDE, 25, server_hostname="ns.other.test", ready_timeout=PATIENCE_S
+        )
+        other.start()
+        self.addCleanup(other.stop)
+        self.machines = [self.boot(each) for each in places]
+
+    async def handle_DATA(self, server, session, envelope):
+        self.received.append((session.peer[0], envelope.content))
+        return "250 OK"
+
+    def boot(self, place):
+        # The containers have one machine id, from which udev would derive the same address for all.
+        address = f"02:00:00:00:01:0{place.host[-1]}"
+        subprocess.run([*place.prefix, "ip", "link", "set", "eth0", "address", address], check=True)
+        machine = SystemdMachine(network=place.prefix[-1])
+        self.addCleanup(machine.destroy)
+        machine.write("/etc/pebble.pem", Path(self.pebble.ca).read_text())
+        return machine
+
+    def type(self, machine, command):
+        variables = [
+            "HOME=/root",
+            "PATH=/usr/local/bin:/usr/sbin:/usr/bin",
+            "REQUESTS_CA_BUNDLE=/etc/pebble.pem",
+        ]
+        line = f"cd; {command} <<<'{PASSWORD}'"
+        return machine.run("env", *variables, "bash", "-c", line, timeout_s=5 * PATIENCE_S).stdout
+
+    def test_from_nothing_to_working_mail(self):
+        text = (DOCS / "running/three-machines.md").read_text().replace("example.org", DOMAIN)
+        text = text.replace("192.0.2.1", self.addresses[0]).replace("URL", "/root/origin")
+        *installation, setup, join = (line for line, is_whole in commands(text) if is_whole)
+        first, *others = self.machines
+
+        def install(machine):
+            machine.run("bash", "-c", PREPARE, timeout_s=PATIENCE_S)
+            for each in installation:
+                self.type(machine, each)
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(install, self.machines))
+        first.write("/root/penncloud.key", self.bind.provider.key)
+        output = self.type(
+            first,
+            f"{setup} --set cluster.acme_url={self.pebble.url} --set smtp.probe_domains=other.test"
+            f" --set smtp.private_mx_networks={OUTSIDE}/32",
+        )
+        self.assertRegex(output, rf"add +MX:{DOMAIN}")
+        self.assertIn("Everything is set up", output)
+        self.assertEqual(self.bind.lookup(f"_acme-challenge.{HOST}", "TXT"), [])
+        joins = re.findall(join.replace("TOKEN", r"\S+"), output)
+        self.assertEqual(len(set(joins)), 2)
+        self.assertEqual(3 * len(installation) + len([setup, *joins]), 9)
+        outputs = [output, *(self.type(*each) for each in zip(others, joins, strict=False))]
+        for address, output in zip(self.addresses, outputs, strict=True):
+            self.assertRegex(output, f"warn +has the private address {address}")
+            self.assertRegex(output, "ok +port 25 leads out")
+        wait_until(lambda: self.bind.lookup(HOST, "A") == self.addresses, "not in DNS", PATIENCE_S)
+        self.check_certificates()
+        self.check_mail()
+        self.check_doctor_names_the_machine_with_a_blocked_port()
+
+    def check_certificates(self):
+        context = ssl.create_default_context(cadata=self.pebble.root())
+
+        def are_trusted():
+            with suppress(ssl.SSLCertVerificationError):
+                for address in self.addresses:
+                    for name in (HOST, f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}"):
+                        with socket.create_connection((address, 443), PATIENCE_S) as client:
+                            context.wrap_socket(client, server_hostname=name).close()
+                return True
+            return False
+
+        wait_until(are_trusted, "the certificate is not used", PATIENCE_S)
+
+    def check_mail(self):
+        self.assertEqual(self.bind.lookup(DOMAIN, "MX"), [f"10 {HOST}."])
+        context = ssl.create_default_context(cadata=self.pebble.root())
+        context.check_hostname = False  # The clients use addresses.
+        for address in self.addresses:
+            with smtplib.SMTP(address, 25, "ns.other.test", PATIENCE_S) as smtp:
+                smtp.sendmail(
+                    FRIEND, ADMIN, f"From: {FRIEND}\r\nSubject: to {address}\r\n\r\nHi\r\n"
+                )
+            with smtplib.SMTP_SSL(
+                address, 465, "a.test", timeout=PATIENCE_S, context=context
+            ) as smtp:
+                smtp.login("admin", PASSWORD)
+                smtp.sendmail(ADMIN, FRIEND, f"From: {ADMIN}\r\nSubject: {address}\r\n\r\nHi\r\n")
+        with imaplib.IMAP4_SSL(self.addresses[-1], ssl_context=context, timeout=PATIENCE_S) as imap:
+            imap.login("admin", PASSWORD)
+            imap.select()
+            self.assertEqual(
+                len(imap.search(None, "FROM", FRIEND)[1][0].split()), len(self.machines)
+            )
+        wait_until(lambda: len(self.received) >= len(self.machines), "no mail has left", PATIENCE_S)
+        for sender, message in self.received:
+            self.assertIn(f"ip4:{sender}".encode(), self.text(DOMAIN.encode()).split())
+            self.assertTrue(dkim.verify(message, dnsfunc=self.text), (sender, message))
+
+    def text(self, name, **_):
+        return "".join(re.findall('"(.*?)"', self.bind.lookup(name.decode(), "TXT")[0])).encode()
+
+    def check_doctor_names_the_machine_with_a_blocked_port(self):
+        first, name = self.machines[0], f"machine-{len(self.machines)}"
+        self.machines[-1].run(
+            "ip", "rule", "add", "to", OUTSIDE, "ipproto", "tcp", "dport", "25", "prohibit"
+        )
+
+        def is_named():
+            output = self.type(first, "penncloud doctor --data /var/lib/penncloud")
+            return re.findall(r"warn +network of (\S+) +port 25 does not", output) == [name]
+
+        wait_until(is_named, "no warning", PATIENCE_S)
