@@ -101,6 +101,8 @@ class MachineTests(SynchronousTestCase):
             lambda: "protocol 112" in second.run("doctor", expect=None), "no warning", PATIENCE_S
         )
         self.assertIs(self.successor_of(second), self.first)
+        logs = "".join(each.read_text() for each in (second.layout.root / "logs").iterdir())
+        self.assertFalse(f"has taken {ADDRESS}" in logs)
 
     if not IS_LONG:
         test_machines_agree_if_a_firewall_blocks_vrrp.skip = "only with --long"

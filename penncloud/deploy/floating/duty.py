@@ -43,6 +43,9 @@ _AFTER_DEFECT_S: Final = 10.0
 _CALL_TIMEOUT_S: Final = 2.0
 # A new holder passes the connections of the previous one in this many orders, because packets get lost.
 _ORPHAN_ORDERS: Final = 10
+# If the holder answers so many calls while no VRRP arrives, a firewall is between us. This machine then
+# stands back, before its keepalived would take over.
+_UNHEARD_ANSWERS: Final = 3
 _ON_LOOPBACK: Final = "it listens on a loopback address; start it with `--host ADDRESS`"
 _SUBJECT: Final = "floating address"
 
@@ -117,6 +120,7 @@ class _Candidate:
         self._holder: RpcClient | None = None
         self._orphans: list[Connection] = []
         self._orders_as_holder = 0
+        self._unheard_answers = 0
         self._loops = [
             Loop(environment.reactor, _SUBJECT, _WEB_PROBE_S, self._probe_web),
             Loop(environment.reactor, _SUBJECT, _MAIL_PROBE_S, self._probe_mail),
@@ -162,6 +166,8 @@ class _Candidate:
         if status.holds != self.status.holds:
             verb = "has taken" if status.holds else "has given up"
             _log.info("this machine {verb} {address}", verb=verb, address=self.setting.address)
+        if status.hears or status.holds or status.defect:
+            self._unheard_answers = 0
         self.status = status
 
     def _others(self) -> dict[str, MachineReport]:
@@ -179,13 +185,14 @@ class _Candidate:
             Fitness.NO_MAIL: self._mail_problem,
         }
         fitness = min((each for each, text in problems.items() if text), default=Fitness.READY)
+        was_deaf = self._own is not None and self._own.is_deaf
         own = MachineReport(
             str(self.setting),
             holds=self.status.holds,
             defect=self.status.defect,
             fitness=fitness,
             problem=problems.get(fitness, ""),
-            is_deaf=self._own is not None and self._own.is_deaf,
+            is_deaf=was_deaf or self._unheard_answers >= _UNHEARD_ANSWERS,
         )
         return with_rivals(self._name, own, self._others(), hears=self.status.hears)
 
@@ -223,6 +230,7 @@ class _Candidate:
         addresses = [address_text(each.host, each.port) for each in holders]
         if self._holder is not None and self._holder.address not in addresses:
             previous, self._holder = self._holder, None
+            self._unheard_answers = 0
             await previous.stop()
         if not holders:
             return
@@ -236,3 +244,5 @@ class _Candidate:
         status = await connection.call(ListConnections(), Status, _CALL_TIMEOUT_S)
         if status.holds:
             self._orphans = status.connections
+            # Two holders settle it in `with_rivals`.
+            self._unheard_answers += not (self.status.hears or self.status.holds)

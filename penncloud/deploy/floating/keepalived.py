@@ -25,6 +25,8 @@ _PR_SET_PDEATHSIG: Final = 1
 _VRRP: Final = 112
 _STOP_TIMEOUT_S: Final = 3.0
 _READ_BYTES: Final = 64 * 1024
+# In lines such as `INSTANCE "penncloud" MASTER 250`. Events such as MASTER_RX_LOWER_PRI change no state.
+_STATES: Final = ("MASTER", "BACKUP", "FAULT", "STOP")
 
 _CONFIGURATION: Final = """\
 global_defs {{
@@ -143,7 +145,8 @@ class Keepalived:
         if not data:
             raise ConfigurationError(f"keepalived has ended: {self._last_line}")
         if descriptor == self._states:
-            self.state = data.split()[-2].decode()  # INSTANCE "penncloud" MASTER 250
+            if states := [each for each in data.decode().split() if each in _STATES]:
+                self.state = states[-1]
         elif descriptor == self._adverts.fileno():
             advert = data[4 * (data[0] & 0x0F) :]
             if advert[1:2] == bytes([self._router_id]):

@@ -98,6 +98,17 @@ class KeeperTests(SynchronousTestCase):
         until(lambda: second.ask().holds)
         self.assertNotIn(ADDRESS, self.shell("a", "ip address"))
 
+    def test_one_of_two_holders_keeps_the_address_when_they_meet(self):
+        for host in "ab":
+            self.shell(host, "iptables -A INPUT -j DROP")
+        first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
+        until(lambda: first.ask().holds & second.ask().holds)
+        self.shell("a", "iptables -F")
+        until(lambda: second.ask().holds & first.ask().hears)
+        self.shell("b", "iptables -F")
+        until(lambda: not (second.ask().holds | first.ask().hears))
+        self.assertTrue(first.ask().holds)
+
     def test_two_clouds_are_independent_and_killed_processes_leave_no_address(self):
         one, other = Keeper(self, "a"), Keeper(self, "a", "10.77.0.51/24")
         until(lambda: one.ask().holds & other.ask().holds)
