@@ -103,8 +103,9 @@ class KeeperTests(SynchronousTestCase):
             self.shell(host, "iptables -A INPUT -j DROP")
         first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
         until(lambda: first.ask().holds & second.ask().holds)
-        self.shell("a", "iptables -F")
-        until(lambda: second.ask().holds & first.ask().hears)
+        self.shell("a", "iptables -R INPUT 1 -s 10.77.0.2 -p 112")
+        while int(self.shell("a", "iptables -nvxL INPUT 1").split()[0]) < 4:  # advertisements
+            self.assertTrue(first.ask().holds & second.ask().holds)
         self.shell("b", "iptables -F")
         until(lambda: not (second.ask().holds | first.ask().hears))
         self.assertTrue(first.ask().holds)
