@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
@@ -30,8 +32,11 @@ class ChannelJourney(Journey):
 
         rhea.page.get_by_role("link", name="Members and settings").click()
         rhea.page.get_by_label("Topic").fill("The surprise")
+        rhea.page.get_by_label("Name", exact=True).fill("secret-plans-2")
         rhea.page.get_by_role("button", name="Save").click()
         expect(rune.page.get_by_text("The surprise")).to_be_visible()
+        expect(rune.page).to_have_title(re.compile(r"^(\(\d\) )?#secret-plans-2 · Chat"))
+        expect(rune.page.get_by_placeholder("Message #secret-plans-2")).to_be_visible()
         # The page may still be sending its read position.
         with rune.ignoring("404"):
             rhea.page.get_by_role("button", name="Remove rune from the channel").click()

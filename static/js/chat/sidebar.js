@@ -87,18 +87,30 @@ export class Sidebar {
   }
 }
 
+/** Rename the open channel in the title and the message field, which the server does not render again. */
+function showNewName(old, name) {
+  // notifications.js puts its count before each new title.
+  document.title = document.title.replace(/^\(\d+\+?\) /, "").replace(old, name);
+  for (const field of document.querySelectorAll(".composer textarea")) {
+    field.placeholder = field.placeholder.replace(old, name);
+  }
+}
+
 /** Put a part of the frame in the place of the present one, and keep the focus. */
 function replacePart(part) {
   const old = document.querySelector(`[data-part="${part.dataset.part}"]`);
   if (!old) {
     return;
   }
-  const { state, url } = part.dataset;
+  const { name, state, url } = part.dataset;
   if (state !== old.dataset.state && !document.querySelector(".channel-page")) {
     location.reload(); // The channel was archived or opened again, which changes what every message offers.
   }
   if (url !== old.dataset.url && location.pathname === old.dataset.url) {
     history.replaceState(history.state, "", url + location.search); // It was renamed.
+  }
+  if (name !== old.dataset.name) {
+    showNewName(`#${old.dataset.name}`, `#${name}`);
   }
   const controls = (root) => [root, ...root.querySelectorAll("a, button")];
   const identity = (element) => element.getAttribute("href") ?? element.textContent;
