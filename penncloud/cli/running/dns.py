@@ -278,6 +278,8 @@ def report_text(report: DnsReport) -> str:
 
 
 def _machines_text(report: DnsReport) -> str:
+    if report.floating:
+        return f"Users reach all machines at {', '.join(report.floating)}: see `penncloud address show`."
     rows = [
         (name, ", ".join(each.addresses) or "-", "yes" if each.is_published else "no", each.problem)
         for name, each in report.machines.items()

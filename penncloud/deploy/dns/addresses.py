@@ -62,7 +62,7 @@ class Rotation(msgspec.Struct, frozen=True):
             for name, seen in observations.items()
         }
         if not serving:
-            # The cause is probably the store, or the observer. Other addresses would help nobody.
+            # The store or the observer has probably failed, so the addresses stay.
             for name in [name for name in self.members if name in after] or list(after):
                 before = self.machines.get(name, after[name])
                 after[name] = replace(before, is_in=True, problem=after[name].problem)

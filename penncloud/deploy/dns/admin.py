@@ -82,7 +82,7 @@ class DnsAdmin:
         addresses: Sequence[str] = (),
         replace: Sequence[str] = (),
     ) -> None:
-        """Let the cloud keep its records, if the provider accepts the key. This also changes a key."""
+        """Store or replace the connection, if the provider accepts the key."""
         connected = await self._connecting(connection, addresses)
         state = connected(await read_state(self._cloud))
         consent = _consent(await self._survey(state), state, replace)
@@ -96,7 +96,7 @@ class DnsAdmin:
         await self._change(actor, "replace DNS records", ", ".join(ids), consent)
 
     async def set_addresses(self, actor: str, machine: str, addresses: Sequence[str]) -> None:
-        """Give a machine its public addresses. Without any, it has its own again."""
+        """Set the public addresses of a machine. An empty list restores the default."""
         known = agent_hosts(await self._cloud.view())
         if machine not in known and machine not in (await read_state(self._cloud)).addresses:
             raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")

@@ -1,4 +1,4 @@
-"""What a machine finds out for DNS: the configuration, the DKIM keys, and the addresses of all machines."""
+"""Reads the inputs for DNS: the configuration, the DKIM keys, and the addresses of all machines."""
 
 from __future__ import annotations
 

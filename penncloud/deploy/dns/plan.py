@@ -66,7 +66,7 @@ class Plan:
         self._now = now
         self._consents = consents
         self._refused = refused or {}
-        # The ids of slots that have no record of ours, and of those that have foreign ones beside ours.
+        # Ids of slots: a lost slot has no owned record, and a shared slot also has foreign records.
         self._lost: set[str] = set()
         self._shared: set[str] = set()
         self._claimed: set[DnsRecord] = set()
@@ -87,7 +87,7 @@ class Plan:
         made = [each for each in rivals if each.key in self._owned_before]
         ours = [each for each in rivals if each in made or self._counts_as_given(slot, each)]
         foreign = [each for each in rivals if each not in ours]
-        # Where the cloud has records beside foreign ones, it goes on keeping its own.
+        # Owned records are still updated if foreign records are added beside them.
         is_blocked = bool(foreign) and not (ours and slot.kind in ("A", "MX", "SRV"))
         reason = self._reason_to_wait(slot, is_published=bool(ours))
         if is_blocked or reason:
@@ -126,7 +126,7 @@ class Plan:
         )
 
     def _counts_as_given(self, slot: Slot, record: DnsRecord) -> bool:
-        """Return whether a record says nothing else than the cloud would."""
+        """Return whether a record is equivalent to a wanted record."""
         if record.type in ADDRESS_TYPES:
             return record.value in self._wishes.own_addresses
         if slot.kind == "SPF":

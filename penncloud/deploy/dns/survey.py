@@ -1,4 +1,4 @@
-"""Reads the cloud's names in all zones of a provider, and describes what it has found."""
+"""Reads the cloud's names in all zones of a provider, and builds the report."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Facts:
 
 
 class Survey:
-    """What a provider has at the cloud's names, after `read`. Methods raise ProviderFailed.
+    """The provider's records at the cloud's names, after `read`. Methods raise ProviderFailed.
 
     known_zones: a cache of zones by name. only_addresses: leave out the other records, to be quick.
     """
@@ -141,6 +141,7 @@ class Survey:
             plan.entries,
             {name: self._machine(name, state, published) for name in self._facts.machines},
             notes=self._notes(plan),
+            floating=list(self._facts.floating),
         )
 
     def _machine(self, name: str, state: DnsState, published: set[str]) -> MachineEntry:

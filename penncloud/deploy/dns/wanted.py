@@ -34,7 +34,7 @@ class Site:
 
 @frozen
 class Wishes:
-    """All that decides about the records.
+    """The inputs of `wanted_slots`.
 
     addresses: those to which users are sent.
     own_addresses: those of all machines, because one that is out of DNS may still send mail.
@@ -71,7 +71,7 @@ class Slot:
 
 
 def wanted_slots(wishes: Wishes) -> list[Slot]:
-    """Return all slots, each after those that it needs."""
+    """Return all slots, in the order of their dependencies."""
     site = wishes.site
     slots = [_address_slot(wishes, host) for host in site.hosts]
     slots += [_slot("DKIM", each) for each in wishes.keys]

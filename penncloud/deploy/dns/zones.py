@@ -10,7 +10,7 @@ import msgspec
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.platform.errors import PennCloudError
 
-# Some providers answer with the addresses of another name for such a record.
+# Like a CNAME, but the provider resolves it to addresses.
 ALIAS: Final = "ALIAS"
 TYPES: Final = ("A", "AAAA", ALIAS, "CNAME", "MX", "SRV", "TXT")
 # The type of a record which says that a name belongs to another name server.
@@ -50,7 +50,7 @@ class Zones(Protocol):
         ...
 
     async def apply(self, zone: str, changes: Sequence[Change]) -> dict[str, str]:
-        """Make the changes in order. Return the reasons for those that were refused, by id."""
+        """Make the changes in order. Return the reasons for refusals, by id."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""Whether a machine may have the floating address. Among those that may, VRRP chooses one, and keeps it."""
+"""Decides which machines are eligible for the floating address. VRRP elects the holder among them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Others = Mapping[str, MachineReport]
 
 
 def may_hold(own: MachineReport, others: Others) -> bool:
-    """A machine gives way only to a fitter one: a cloud without mail still has its pages and its console."""
+    """Return whether no machine is fitter. If mail fails everywhere, the pages must stay reachable."""
     return not own.is_deaf and not any(
         each.fitness > own.fitness for each in others.values() if not each.defect
     )

@@ -99,7 +99,7 @@ class FloatingDuty:
 
 
 class _Candidate:
-    """This machine as a possible holder of one address. All that can wait for others has its own loop."""
+    """This machine as a possible holder of one address. Each slow step has a separate loop."""
 
     def __init__(
         self, environment: Environment, layout: Layout, agent: SupervisingAgent, floating: Floating

@@ -1,4 +1,4 @@
-"""What a keeper does to the network, besides keepalived. All calls block, and can raise OSError."""
+"""Addresses, ARP probes and TCP resets for a keeper. All calls block, and can raise OSError."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ EntryState = Literal["ok", "change", "foreign", "waiting", "failed"]
 
 @frozen
 class ProviderKind:
-    """What a provider needs and permits. Without `server_help`, it has a fixed address.
+    """The requirements and limits of a provider. `server_help` is empty if its address is fixed.
 
     check_every_s: the interval at which the zone is read although the cloud has not changed.
     """
@@ -126,6 +126,7 @@ class DnsReport(msgspec.Struct, frozen=True):
     revision: that of the administrator's latest change which the agents have dealt with.
     error: why the latest attempt has failed. The other fields are older then.
     notes: warnings with their remedies.
+    floating: the floating address or that of its router, if it is wanted instead of the machines' own.
     """
 
     provider: str
@@ -135,6 +136,7 @@ class DnsReport(msgspec.Struct, frozen=True):
     machines: dict[str, MachineEntry] = {}
     error: str = ""
     notes: list[str] = []
+    floating: list[str] = []
 
     @property
     def has_failed(self) -> bool:
@@ -149,7 +151,9 @@ class DnsReport(msgspec.Struct, frozen=True):
         if failed := [each for each in self.entries if each.state == "failed"]:
             text = f"cannot change {', '.join(each.id for each in failed)}: {failed[0].reason}"
             problems.append((text, f"check the rights of the key, and {status}", "refused"))
-        if foreign := [each.id for each in self.entries if each.needs_consent]:
+        # Many domains need policies of their own. The checks of mail say whether these work.
+        entries = [each for each in self.entries if not each.id.startswith(("SPF:", "DMARC:"))]
+        if foreign := [each.id for each in entries if each.needs_consent]:
             text = f"the cloud leaves records of others alone: {', '.join(foreign)}"
             problems.append((text, f"{status}; `penncloud dns replace` gives consent", "foreign"))
         for name, machine in self.machines.items():

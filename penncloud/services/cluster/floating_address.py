@@ -41,7 +41,7 @@ class Fitness(IntEnum):
 
 
 class MachineReport(msgspec.Struct, frozen=True):
-    """What an agent has last said about `address`. It counts only while the agent runs.
+    """An agent's latest report about `address`. It counts only while the agent runs.
 
     defect: why keepalived does not run there, with the remedy.
     problem: why its fitness is not READY.
@@ -90,7 +90,7 @@ def running_agents(nodes: Iterable[NodeInfo]) -> dict[str, NodeInfo]:
 
 @frozen
 class Placement:
-    """Where the address is. `reports` has each running machine, with None if it has not reported."""
+    """The location of the address. `reports` has each running machine, with None if it has not reported."""
 
     setting: FloatingAddress
     machines: Sequence[str]

@@ -179,6 +179,7 @@ class PublicAddressTests(_ConnectedCase):
         self.give(self.first, "1.2.3.4")
         self.cut_off(self.first)
         self.assertEqual(self.after(20), ["1.2.3.4"])
+        self.assertEqual(self.report().floating, ["1.2.3.4"])
 
 
 class ProviderTests(_ConnectedCase):

@@ -178,6 +178,12 @@ class ConsentTests(CloudCase):
         self.assertEqual(self.values(DOMAIN, "MX"), [f"10 {HOST}.", FOREIGN_MX])
         self.assertEqual((self.values(STS, "TXT"), self.values(DOMAIN, "TXT")), ([], [SPF]))
 
+    def test_own_policies_are_no_lasting_warning(self):
+        self.add(DOMAIN, "TXT", FOREIGN_SPF)
+        self.add(DMARC, "TXT", "v=DMARC1; p=reject")
+        self.connect()
+        self.assertEqual(self.warnings(), {})
+
     def test_spf_is_never_doubled(self):
         self.connect()
         self.add(DOMAIN, "TXT", FOREIGN_SPF)
