@@ -30,7 +30,8 @@ SINGLE: Final = "single"
 MACHINE: Final = "machine"
 # For each connection to this socket, systemd starts a keeper of the floating address.
 KEEPER_SOCKET: Final = "/run/penncloud-address.socket"
-_KEEPER: Final = "penncloud-address"
+# Without a hyphen, because `systemctl reload 'penncloud-*'` fails if it matches a socket.
+_KEEPER: Final = "penncloud_address"
 
 _UNIT_DIRECTORY: Final = PurePosixPath("/etc/systemd/system")
 _SYSUSERS: Final = PurePosixPath("/etc/sysusers.d/penncloud.conf")

@@ -133,6 +133,7 @@ class SystemdTests(SynchronousTestCase):
         self.assertIn("<form", shell(f"curl -sSL http://{ADDRESS}:8080/"))
         [user] = set(shell("ps -C keepalived -o uid=").split())
         self.assertNotIn(user, ("0", shell("id -u penncloud").strip()))
+        shell("systemctl reload 'penncloud-*'")
         shell("systemctl stop penncloud-single")
         wait_until(lambda: ADDRESS not in shell("ip address"), "the address stays", PATIENCE_S)
         shell("systemctl start penncloud-single")

@@ -59,7 +59,7 @@ def add_to(commands: Any) -> None:
         "run keepalived for the agent of this machine",
         # The new process needs a fraction of the memory.
         lambda _: os.execv(KEEPER_COMMAND[0], KEEPER_COMMAND),
-        details="penncloud-address@.service runs it.",
+        details="penncloud_address@.service runs it.",
     )
 
 

@@ -155,7 +155,7 @@ def _find_systemd(place: Path) -> Systemd | None:
         options += ["--role", ",".join(_ROLES[unit] for unit in own)]
     files = {
         str(path): text
-        for path in sorted(unit_path(TARGET).parent.glob("penncloud-*.service"))
+        for path in sorted(unit_path(TARGET).parent.glob("penncloud[-_]*.service"))
         if f"{installation}/bin/" in (text := path.read_text()) or path.name in own
     }
     return Systemd(installation, pwd.getpwnam(USER).pw_uid, list(own), options, files)
