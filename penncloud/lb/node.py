@@ -16,6 +16,7 @@ from penncloud.lb.machines import LostMachines
 from penncloud.lb.mail import MailBalancer
 from penncloud.lb.proxy import Proxy
 from penncloud.lb.proxy_site import ProxySite
+from penncloud.lb.refusal import Refusal
 from penncloud.lb.site import Balancer, https_redirect_site, redirecting_site
 from penncloud.platform.config import Cluster, Lb, Role
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
@@ -23,7 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.floating_ports import FloatingPorts
 from penncloud.platform.http_server import ClientChannel, ClientSite
-from penncloud.platform.listening import listen, port_of
+from penncloud.platform.listening import listen, port_of, set_refusing
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity
 from penncloud.services.cluster.certificates import (
@@ -77,16 +78,9 @@ class LbNode:
         self._clear_listening: IListeningPort | None = None
         self._plain_listening: IListeningPort | None = None
         self._floating_ports = FloatingPorts(
-            environment.reactor,
-            cluster.tls_dir,
-            role.host,
-            lambda: (
-                self._listening,
-                self._clear_listening,
-                self._plain_listening,
-                *self._mail.listening,
-            ),
+            environment.reactor, cluster.tls_dir, role.host, self._ports
         )
+        self._refusal = Refusal(environment.reactor, cluster, directory, self._set_refusing)
         self._subscription: Subscription | None = None
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None
@@ -142,6 +136,7 @@ class LbNode:
         self._frontends.update(nodes)
         self._mail.update(nodes)
         self._lost_machines.update(nodes)
+        self._refusal.update(nodes)
         if isinstance(self._site, ProxySite):
             self._site.proxy.close_stale_websockets()
 
@@ -154,6 +149,19 @@ class LbNode:
             self._site.proxy.close_websockets()  # The console still has to show the problem.
         else:
             self._site.proxy.connections.disconnect(machine)
+
+    def _ports(self) -> list[IListeningPort]:
+        web = self._listening, self._clear_listening, self._plain_listening
+        return [*filter(None, web), *self._mail.listening]
+
+    def _set_refusing(self, is_refusing: bool) -> None:
+        for port in self._ports():
+            set_refusing(port, is_refusing)
+        if is_refusing:
+            for channel in list(self._connections):
+                channel.forceAbortClient()
+            for client in list(self._mail.connections):
+                client.transport.abortConnection()
 
     def _https_address(self) -> NodeInfo:
         role, pid = self._role, self._environment.pid
@@ -168,6 +176,7 @@ class LbNode:
             self._subscription.stop()
         await self._floating_ports.stop()
         self._lost_machines.stop()
+        self._refusal.stop()
         for listening in (self._listening, self._clear_listening, self._plain_listening):
             if listening is not None:
                 await maybeDeferred(listening.stopListening)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from ipaddress import IPv6Address, ip_network
 from typing import Final, Generic, TypeVar
 
@@ -55,6 +55,9 @@ class ConnectionTable(Generic[C]):
 
     def __len__(self) -> int:
         return len(self._connections)
+
+    def __iter__(self) -> Iterator[C]:
+        return iter(self._connections)
 
     def __contains__(self, connection: C) -> bool:
         return connection in self._connections

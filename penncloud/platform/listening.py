@@ -98,6 +98,16 @@ class PausedPorts:
             self._ports.pop().startReading()
 
 
+def set_refusing(port: Any, is_refusing: bool) -> None:
+    """Refuse connections to a listening port, or accept them again. The port stays bound."""
+    if is_refusing:
+        port.stopReading()
+        port.socket.shutdown(socket.SHUT_RD)
+    else:
+        port.socket.listen(MAX_CONNECTIONS)
+        port.startReading()
+
+
 async def hold_port(reactor: Any, host: str, port: int) -> IListeningPort:
     """Open a port without accepting connections. Child processes inherit it and accept them.
 

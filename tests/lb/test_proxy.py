@@ -161,8 +161,8 @@ class ProxyCase(TestCase):
         self.clients: list[Wire] = []
         self.world = evolve(environment(), reactor=SkippingReactor(reactor))
 
-    async def start(self, machine: str = "", **keys: Any) -> None:
-        role = Lb(id="lb-1", port=0, mode="proxy", **keys)
+    async def start(self, machine: str = "", port: int = 0, **keys: Any) -> None:
+        role = Lb(id="lb-1", port=port, mode="proxy", **keys)
         self.node = LbNode(
             self.world, Cluster(machine=machine), role, self.directory, CollectorRegistry()
         )
