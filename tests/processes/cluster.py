@@ -224,4 +224,4 @@ class RunningCluster:
             arguments = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
         except OSError:
             return False
-        return f"--data={self.layout.root}".encode() in arguments
+        return bytes(self.layout.root) in (each.removeprefix(b"--data=") for each in arguments)
