@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from attrs import define
 from twisted.internet.defer import Deferred, DeferredList
-from twisted.internet.interfaces import IPushProducer, IStreamClientEndpoint
+from twisted.internet.interfaces import IPushProducer, IStreamClientEndpoint, ITCPTransport
 from twisted.internet.protocol import Factory, Protocol, connectionDone
 from twisted.python.failure import Failure
 from twisted.web.http import (
@@ -98,6 +98,10 @@ class FrontendConnection(Protocol):
     def is_kept_open(self) -> bool:
         """Whether the frontend will not close the connection before a request that is sent now arrives."""
         return self._is_promised and self._clock.seconds() - self._idle_since_s < _KEPT_OPEN_S
+
+    def connectionMade(self) -> None:
+        if ITCPTransport.providedBy(self.transport):
+            self.transport.setTcpNoDelay(True)
 
     def request(
         self,

@@ -285,6 +285,7 @@ class _Server(_Side):
 
     def connectionMade(self) -> None:
         tcp = self.transport.transport if self.is_tunnel else self.transport
+        tcp.setTcpNoDelay(True)
         tcp.setTcpKeepAlive(True)
         for option, value in _KEEPALIVE:
             tcp.getHandle().setsockopt(socket.IPPROTO_TCP, option, value)

@@ -15,7 +15,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.connection_table import MAX_CONNECTIONS
-from penncloud.platform.listening import port_of
+from penncloud.platform.listening import port_of, send_without_delay
 from penncloud.platform.periodic import Periodic
 from penncloud.platform.plain_files import replace_file
 
@@ -84,6 +84,7 @@ class FloatingPorts:
         with socket.socket() as port:
             port.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             port.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
+            send_without_delay(port)
             port.bind(where)
             port.listen(MAX_CONNECTIONS)
             port.setblocking(False)

@@ -7,6 +7,7 @@ import socket
 from collections.abc import Sequence
 from typing import Any, cast
 
+from twisted.internet import tcp
 from twisted.internet.address import IPv4Address, IPv6Address
 from twisted.internet.endpoints import TCP4ServerEndpoint, TCP6ServerEndpoint
 from twisted.internet.error import CannotListenError
@@ -30,12 +31,23 @@ async def listen(reactor: Any, host: str, port: int, factory: Any) -> IListening
     try:
         endpoint = kind(reactor, port, interface=host, backlog=MAX_CONNECTIONS)
         listening: IListeningPort = await endpoint.listen(factory)
-        return listening
     except CannotListenError as error:
         reason = getattr(error.socketError, "strerror", None) or error.socketError
         is_taken = getattr(error.socketError, "errno", None) == errno.EADDRINUSE
         exception = PortTaken if is_taken else ConfigurationError
         raise exception(f"cannot listen on {host}:{port}: {reason}") from error
+    if isinstance(listening, tcp.Port):
+        send_without_delay(listening.socket)
+    return listening
+
+
+def send_without_delay(port: socket.socket) -> None:
+    """Switch Nagle's algorithm off for the connections that a port accepts.
+
+    It holds the end of a response back until the beginning is acknowledged, which takes up to 40 ms.
+    The reactor already sends the writes of one turn together.
+    """
+    port.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 async def listen_internal(
