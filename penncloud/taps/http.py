@@ -78,6 +78,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             request_server,
             proxy_token=proxy_token,
             mail=mail,
+            dns=dns,
         )
         registry.register(JobMetrics(node.cloud.job_runner, environment.now))
         guard = DataGuard(environment.reactor, node.cloud.migrations, server.fail)

@@ -18,9 +18,11 @@ from twisted.logger import Logger
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster, Http, Role, parse_address
+from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
+from penncloud.platform.outside_http import Outside
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
 from penncloud.services.health.machines import MachinePoll
@@ -78,6 +80,7 @@ class HttpNode:
         proxy_token: str = "",
         mail: Callable[[], MailStatus] = lambda: "",
         hasher: PasswordHasher | None = None,
+        dns: DnsClient | None = None,
     ) -> None:
         self._environment = environment
         self._cluster = cluster
@@ -87,7 +90,13 @@ class HttpNode:
         self._proxy_token = proxy_token
         self._mail = mail
         self.cloud = Cloud(
-            backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
+            backend.table,
+            environment,
+            cluster,
+            role,
+            hasher=hasher,
+            directory=backend.directory,
+            outside=Outside(environment.reactor, dns),
         )
         self._machine_poll = MachinePoll(
             environment, backend.directory, lambda: self.cloud.jobs.schedule(WATCH)

@@ -17,6 +17,7 @@ from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster, Http
+from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.services.cluster.certificate_windows import parse_retry_after
 from penncloud.services.cluster.certificates import read_renewal_state
@@ -31,6 +32,7 @@ from tests.harness.clouds import cloud_on
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_table import WRITES, MemoryTable
 from tests.services.cluster.mock_authority import FIRST_ID, MockAuthority, problem, window
+from tests.services.dns_zone import Zone
 from tests.web.frontend import QUICK, run_here
 
 HOUR_S, DAY_S = 3600, 86400
@@ -61,7 +63,7 @@ class RenewalTestCase(SynchronousTestCase):
         self.nodes = []
         self.configure()
 
-    def configure(self, **keys):
+    def configure(self, dns=None, **keys):
         """Start or restart the frontends."""
         for node in self.nodes:
             self.result(node.stop())
@@ -73,7 +75,7 @@ class RenewalTestCase(SynchronousTestCase):
         backend = Backend(self.table, None, directory, None)
         roles = [Http(id=f"http-{number}", admin_password=PASSWORD) for number in (1, 2)]
         self.nodes = [
-            HttpNode(self.environment, cluster, role, backend, server, hasher=QUICK)
+            HttpNode(self.environment, cluster, role, backend, server, hasher=QUICK, dns=dns)
             for role in roles
         ]
         for node in self.nodes:
@@ -118,6 +120,14 @@ class RenewalTestCase(SynchronousTestCase):
             return sorted([item.recipients[0].address async for item in queue.all()])
 
         return self.result(read())
+
+
+class NameTests(RenewalTestCase):
+    def test_the_job_adds_the_names_that_lead_to_the_cloud(self):
+        names = {"cloud.example.org", "mta-sts.example.org", "autoconfig.example.org"}
+        self.configure(DnsClient(Zone({each: [{"A": "192.0.2.1"}] for each in names})))
+        self.get_first_certificate()
+        self.assertEqual({each["value"] for each in self.authority.orders[0]["identifiers"]}, names)
 
 
 class WindowTests(RenewalTestCase):
