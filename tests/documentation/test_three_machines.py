@@ -4,6 +4,7 @@ Their network has no way out. The test's own namespace in it has BIND, Pebble an
 Without --long, there is only the first machine.
 """
 
+import contextlib
 import imaplib
 import re
 import smtplib
@@ -12,7 +13,6 @@ import ssl
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from pathlib import Path
 
 import dkim
@@ -128,7 +128,7 @@ class ThreeMachinesTests(SynchronousTestCase):
         context = ssl.create_default_context(cadata=self.pebble.root())
 
         def are_trusted():
-            with suppress(ssl.SSLCertVerificationError):
+            with contextlib.suppress(ssl.SSLCertVerificationError):
                 for address in self.addresses:
                     for name in (HOST, f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}"):
                         with socket.create_connection((address, 443), PATIENCE_S) as client:
