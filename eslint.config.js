@@ -23,5 +23,5 @@ export default [
   js.configs.recommended,
   { languageOptions: { globals: globals.browser } },
   { files: ["tests/interop/**"], languageOptions: { globals: globals.node } },
-  { files: ["tests/imap/thunderbird/*.js", "tests/interop/thunderbird_dav.js"], languageOptions: { sourceType: "script" } },
+  { files: ["bench/failover/*.js", "tests/imap/thunderbird/*.js", "tests/interop/thunderbird_dav.js"], languageOptions: { sourceType: "script" } },
 ];

@@ -128,6 +128,7 @@ EXECUTED_BY = {
     r"twistd penncloud-(ROLE|http --admin-password)": "tests.compatibility.test_old_keys.ServerOptionTests",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
+    r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
     r"scripts/generate-docs": "tests.documentation.test_generated.GeneratedPagesTests",
 }
 NOT_EXECUTED = {
