@@ -27,7 +27,7 @@ from penncloud.services.cluster.floating_address import (
 from penncloud.store.coordinator.records import update_record
 from penncloud.store.table import Unavailable
 
-_TAKE_TIMEOUT_S: Final = 45.0
+_TAKE_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.25
 # By then, each agent has read the change, and its keeper has ended.
 _RELEASE_S: Final = 2.0

@@ -20,6 +20,8 @@ from penncloud.deploy.systemd_units import KEEPER_SOCKET
 from penncloud.rpc.endpoints import connect
 
 KEEPER_COMMAND: Final = (sys.executable, "-P", "-m", "penncloud.deploy.floating.keeper")
+# The first answer includes the start of Python, which is slow on a busy machine.
+_START_TIMEOUT_S: Final = 90.0
 _ANSWER_TIMEOUT_S: Final = 15.0
 _END_TIMEOUT_S: Final = 5.0
 _NO_RIGHTS: Final = (
@@ -37,6 +39,7 @@ class KeeperLink:
 
     async def give(self, order: Order) -> Status:
         """Give one order at a time. Every failure is a `Status.defect`."""
+        timeout_s = _START_TIMEOUT_S if self._lines is None else _ANSWER_TIMEOUT_S
         if self._lines is None:
             try:
                 self._lines = await connect(self._endpoint(), _Lines)
@@ -44,7 +47,7 @@ class KeeperLink:
                 return Status(_NO_RIGHTS)
         self._lines.transport.write(msgspec.json.encode(order) + b"\n")
         try:
-            status = await self._lines.answers.get().addTimeout(_ANSWER_TIMEOUT_S, self._reactor)
+            status = await self._lines.answers.get().addTimeout(timeout_s, self._reactor)
         except DeferredTimeout:
             status = Status("the process that runs keepalived does not answer")
         if status.defect:

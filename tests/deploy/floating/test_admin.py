@@ -71,7 +71,7 @@ class CloudCase(SynchronousTestCase):
     def set(self, address=ADDRESS, **report):
         setting = Deferred.fromCoroutine(self.admin.set("root", IPv4Interface(address)))
         self.report("a", **report)
-        self.clock.pump([1] * 60)
+        self.clock.pump([1] * 135)
         return setting
 
     def placement(self):
