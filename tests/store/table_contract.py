@@ -72,27 +72,32 @@ class TableContract(TestCase):
         self.assertIsNone(await self.table.get(b"missing", b"c"))
         self.assertFalse(await self.table.delete(b"missing", b"c"))
 
-    async def _wait_for_tablets(self, rows) -> None:
-        for row in rows:
-            await self.table.get(row, b"c")
+    async def _stamps(self, rows):
+        """Return the stamps. A primary has none while it lacks a lease, for which a read waits."""
+        stamps = dict.fromkeys(rows, 0)
+        for _ in range(5):
+            unknown = [row for row in rows if not stamps[row]]
+            for row in unknown:
+                await self.table.get(row, b"c")
+            stamps.update(zip(unknown, await self.table.row_stamps(unknown), strict=True))
+        self.assertNotIn(0, stamps.values())
+        return list(stamps.values())
 
     async def test_stamps_change_with_their_row(self) -> None:
         """Each change gives a stamp that the row never had, also if the cells are as before."""
         rows = [b"stamped/a;%\r\n", b"stamped/b"]
-        await self._wait_for_tablets(rows)
-        seen = [await self.table.row_stamps(rows)]
+        seen = [await self._stamps(rows)]
         for change in (PutCell(b"c", b"1"), AddToCell(b"c", 1), DeleteCell(b"c")):
             await self.table.mutate(rows[0], [change])
-            seen.append(await self.table.row_stamps(rows))
-            self.assertEqual(await self.table.row_stamps(rows), seen[-1])
+            seen.append(await self._stamps(rows))
+            self.assertEqual(await self._stamps(rows), seen[-1])
         self.assertEqual([len(set(stamps) - {0}) for stamps in zip(*seen, strict=True)], [4, 1])
 
     async def test_stamps_of_any_number_of_rows(self) -> None:
         rows = [b"%0*d" % (MAX_ROW_BYTES, number) for number in range(600)]
-        await self._wait_for_tablets(rows)
-        before = await self.table.row_stamps(rows)
+        before = await self._stamps(rows)
         await self.table.put(rows[500], b"c", b"")
-        now = await self.table.row_stamps(rows)
+        now = await self._stamps(rows)
         self.assertEqual([at for at in range(600) if now[at] != before[at]], [500])
         self.assertEqual(await self.table.row_stamps([]), [])
 

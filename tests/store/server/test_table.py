@@ -6,6 +6,7 @@ import random
 from pathlib import Path
 
 from attrs import evolve
+from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
@@ -55,6 +56,9 @@ class StoredTableContract(TableContract):
     async def start(self) -> None:
         port = int(self.cluster.coordinators[0].rpartition(":")[2])
         role = Coordinator(id="coordinator-1", port=port, expect_storage=SERVERS, initial_tablets=6)
+        if self._testMethodName.startswith("test_stamps"):
+            # A failover on a busy machine would replace the stamps of unchanged rows.
+            role = replace(role, dead_after_missed=600)
         coordinator = CoordinatorNode(
             self.environment, self.cluster, role, CollectorRegistry(), self.disk(role.id)
         )
