@@ -87,7 +87,7 @@ class ThreeMachinesTests(SynchronousTestCase):
             "PATH=/usr/local/bin:/usr/sbin:/usr/bin",
             "REQUESTS_CA_BUNDLE=/etc/pebble.pem",
         ]
-        line = f"cd; {command} <<<'{PASSWORD}'"
+        line = f"cd; {command} <<<'{PASSWORD}' || (journalctl -n 60 -u 'penncloud*'; false)"
         return machine.run("env", *variables, "bash", "-c", line, timeout_s=5 * PATIENCE_S).stdout
 
     def test_from_nothing_to_working_mail(self):
