@@ -20,7 +20,7 @@ from pathlib import Path
 
 from bench.failover.clients import CLIENTS
 from bench.failover.lab import PROGRAMS, TTL_S, Lab, Machine, is_isolated, isolated
-from bench.failover.work import Worker, longest_pause_s
+from bench.failover.work import Worker, has_open_alert, longest_pause_s
 from tests.waiting import PATIENCE_S, wait_until
 
 _FAULTS = {
@@ -68,8 +68,8 @@ def _wait_for_alert(lab: Lab, machine: Machine, *, is_open: bool) -> None:
 
     def is_told() -> bool:
         with suppress(OSError, imaplib.IMAP4.error):
-            about = [each for each in lab.subjects("admin") if machine.name in each]
-            return is_open == any(machine.name in x.partition("Resolved")[0] for x in about[-1:])
+            texts = [each.get_body(("plain",)).get_content() for each in lab.messages("admin")]
+            return is_open == has_open_alert(texts, machine.name)
         return False
 
     wait_until(is_told, f"no mail about {machine.name}", _LIMIT_S, look_s=2)

@@ -46,7 +46,8 @@ class Client:
 
     def stored(self) -> list[str] | None:
         """Return the names that the cloud has, or None if this client only reads."""
-        return self.lab.subjects(self.user) + self.lab.subjects(self.user, "Junk")
+        messages = self.lab.messages(self.user) + self.lab.messages(self.user, "Junk")
+        return [str(each["Subject"]) for each in messages]
 
     def stop(self) -> None:
         """End what would complain about the end of the lab."""

@@ -19,6 +19,8 @@ import tempfile
 import venv
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from email import message_from_bytes, policy
+from email.message import EmailMessage
 from importlib.metadata import version
 from pathlib import Path
 
@@ -206,12 +208,12 @@ class Lab(ExitStack):
             imap.login(user, PASSWORD)
             yield imap
 
-    def subjects(self, user: str, folder: str = "INBOX") -> list[str]:
+    def messages(self, user: str, folder: str = "INBOX") -> list[EmailMessage]:
         with self.mailbox(user) as imap:
             if imap.select(folder, readonly=True)[1] == [b"0"]:
                 return []
-            _, parts = imap.fetch("1:*", "(BODY.PEEK[HEADER.FIELDS (SUBJECT)])")
-        return [" ".join(x[1].decode().split()[1:]) for x in parts if isinstance(x, tuple)]
+            _, parts = imap.fetch("1:*", "(BODY.PEEK[])")
+        return [message_from_bytes(x[1], policy=policy.SMTP) for x in parts if isinstance(x, tuple)]
 
     @contextmanager
     def without_power(self, machine: Machine) -> Iterator[None]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 import time
 from collections import Counter
@@ -38,6 +39,11 @@ def damage(attempts: Sequence[Attempt], stored: Sequence[str]) -> list[str]:
     counts = Counter(stored)
     lost = [f"{x.name} is lost" for x in attempts if x.is_confirmed and not counts[x.name]]
     return lost + [f"{name} is stored {count} times" for name, count in counts.items() if count > 1]
+
+
+def has_open_alert(texts: Sequence[str], machine: str) -> bool:
+    """Return whether the last of the administrator's mails about a machine itself reports a problem."""
+    return re.findall(rf"(?m)^\* {machine}(:| \(it was)", "\n".join(texts))[-1:] == [":"]
 
 
 class Worker(threading.Thread):

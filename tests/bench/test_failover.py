@@ -7,7 +7,7 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from bench.failover.__main__ import missing
-from bench.failover.work import Attempt, damage, longest_pause_s
+from bench.failover.work import Attempt, damage, has_open_alert, longest_pause_s
 from tests.disasters import disaster
 from tests.long import IS_LONG
 from tests.processes.cluster import program_environment
@@ -29,6 +29,10 @@ class JudgementTests(SynchronousTestCase):
 
     def test_no_attempt_may_be_doubled(self):
         self.assertEqual(damage(ATTEMPTS, ["a", "b", "b", "c"]), ["b is stored 2 times"])
+
+    def test_a_warning_about_the_network_of_a_machine_is_no_alert(self):
+        texts = ["* network of m: is private", "* m: is down", "* m (it was: is down)"]
+        self.assertEqual([has_open_alert(texts[:n], "m") for n in (1, 2, 3)], [False, True, False])
 
 
 @disaster
