@@ -35,8 +35,13 @@ cmp /etc/systemd/system/penncloud-single.service ~/unit
 runs /opt/penncloud/bin/
 serves
 
+git init -q
+git add -f penncloud static twisted ./*.* LICENSE
+git -c user.name=a -c user.email=a@example.org commit -qm release
+git tag new
+
 # The terminal is lost during the switch.
-~/upgrader/bin/penncloud upgrade . --timeout="$PATIENCE_S" >~/output &
+~/upgrader/bin/penncloud upgrade "file://$PWD@new" --timeout="$PATIENCE_S" >~/output &
 until grep -q Restarting ~/output; do kill -0 $! || exit; sleep 1; done
 kill -HUP $!
 wait $!
@@ -47,9 +52,5 @@ rm -r ~/upgrader
 [ "$(echo /opt/penncloud/releases/*+*)" = "$(realpath /opt/penncloud/releases/current)" ]
 penncloud audit --data $data | grep 'upgrade .* done'
 
-git init -q
-git add -f penncloud static twisted ./*.* LICENSE
-git -c user.name=a -c user.email=a@example.org commit -qm release
-git tag new
 penncloud upgrade "file://$PWD@new" | grep 'already runs'
 penncloud upgrade . | grep 'already runs'
