@@ -233,6 +233,9 @@ class Fetching(_Thunderbird):
             return self._call("isShown", name)
 
         if not (has_come := self._wait(is_shown)):
+            # Asked for mail while its IDLE has no answer, Thunderbird 140 stops fetching until a message
+            # is changed. It does the same with Dovecot.
+            self._call("toggleStar")
             self._call("getMessages")
         return has_come
 

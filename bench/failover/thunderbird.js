@@ -1,6 +1,6 @@
 // What users do in Thunderbird, through its own services. No function waits for the server, so several users can take turns.
 /* global Cc, Ci, Cr, ChromeUtils, Services */
-/* exported addAccount, getMessages, isShown, send, outcome, cancel, answerDialogs */
+/* exported addAccount, getMessages, toggleStar, isShown, send, outcome, cancel, answerDialogs */
 
 const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
 
@@ -34,6 +34,11 @@ function inboxOf(user) {
 
 function getMessages(user) {
   inboxOf(user).getNewMessages(MailServices.mailSession.topmostMsgWindow, null);
+}
+
+function toggleStar(user) {
+  const [message] = inboxOf(user).messages;
+  if (message) inboxOf(user).markMessagesFlagged([message], !message.isFlagged);
 }
 
 function isShown(user, name) {
