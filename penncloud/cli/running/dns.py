@@ -92,7 +92,9 @@ def _add_connect(group: Any) -> None:
         " unless you consent. Run it again to change the key or an option.",
         example="penncloud dns connect rfc2136 --server ns1.example.org:53 --key-file penncloud.key",
     )
-    parser.add_argument("provider", type=str.lower, choices=PROVIDERS, help="kind of provider")
+    parser.add_argument(
+        "provider", type=str.lower, choices=list(PROVIDERS), help="kind of provider"
+    )
     parser.add_argument("--server", default="", help=_for_each(lambda kind: kind.server_help))
     parser.add_argument(
         "--key-file",
