@@ -17,9 +17,10 @@ from twisted.python.failure import Failure
 
 from penncloud.deploy.floating.orders import Order, Status
 from penncloud.deploy.systemd_units import KEEPER_SOCKET
+from penncloud.platform.python_children import child_environment, python_command
 from penncloud.rpc.endpoints import connect
 
-KEEPER_COMMAND: Final = (sys.executable, "-P", "-m", "penncloud.deploy.floating.keeper")
+KEEPER_COMMAND: Final = tuple(python_command("penncloud.deploy.floating.keeper"))
 # The first answer includes the start of Python, which is slow on a busy machine.
 _START_TIMEOUT_S: Final = 90.0
 _ANSWER_TIMEOUT_S: Final = 15.0
@@ -64,7 +65,9 @@ class KeeperLink:
 
     def _endpoint(self) -> Any:
         if os.geteuid() == 0:
-            return ProcessEndpoint(self._reactor, sys.executable, KEEPER_COMMAND, dict(os.environ))
+            return ProcessEndpoint(
+                self._reactor, sys.executable, KEEPER_COMMAND, child_environment(os.environ)
+            )
         return UNIXClientEndpoint(self._reactor, KEEPER_SOCKET)
 
 
