@@ -154,7 +154,10 @@ class FailoverTests(TestCase):
         for writer in writers:
             self.assertGreater(len(writer.confirmed), 10)
             self.assertLess(writer.longest_outage_s, OUTAGE_S)
-        self.assertTrue(any("503" in error for error in chat.errors | files.errors), chat.errors)
+            self.assertGreater(writer.longest_outage_s, AFTER_S)
+        # Requests get 503, or outlast the failover. One that the killed machine has taken gets 502.
+        errors = {error for error in chat.errors | files.errors if ": 502: " not in error}
+        self.assertTrue(not errors or any("503" in error for error in errors), errors)
         # The mail server holds a message until the database answers again, or refuses it for a while.
         self.assertEqual([error for error in mails.errors if "451" not in error], [])
 
