@@ -1,6 +1,8 @@
 // Notice with the result of an action, and a button that undoes it.
 
-const place = document.querySelector("[data-notice]");
+import { isTyping } from "./navigation.js";
+
+const place = () => document.querySelector("[data-notice]");
 let undo = null;
 
 function createButton(label, action) {
@@ -13,10 +15,10 @@ function createButton(label, action) {
 
 export function hideNotice() {
   undo = null;
-  place.replaceChildren();
+  place().replaceChildren();
 }
 
-/** Show `text`. With an `action`, "Undo" and Ctrl+Z call it. */
+/** Show `text`. With an `action`, "Undo", z and Ctrl+Z call it. */
 export function showNotice(text, action) {
   undo = action && (() => {
     hideNotice();
@@ -26,12 +28,42 @@ export function showNotice(text, action) {
   message.textContent = text;
   const close = createButton("×", hideNotice);
   close.setAttribute("aria-label", "Close");
-  place.replaceChildren(message, ...(undo ? [createButton("Undo", undo)] : []), close);
+  place().replaceChildren(message, ...(undo ? [createButton("Undo", undo)] : []), close);
+}
+
+let lastSent = Promise.resolve();
+
+/**
+ * Show the result of an action at once, and then tell the server, after the earlier actions. Return whether it has agreed.
+ *
+ * `apply()` changes the page, and `revert()` takes that back. `send()` makes the request; if it throws, the action is reverted
+ * with the error's message. `text` is the notice. With `undo(answer)`, which gets the result of `send` and makes the opposite
+ * request, the user can undo the action, also before the answer has come.
+ */
+export function act({ apply, revert, send, text, undo: sendOpposite }) {
+  let isApplied = true;
+  apply();
+  const sent = lastSent.then(send);
+  lastSent = sent.catch(() => {});
+  const isAgreed = sent.then(() => true, (error) => {
+    if (isApplied) {
+      revert();
+    }
+    showNotice(`That did not work. ${error.message}`);
+    return false;
+  });
+  const takeBack = () => {
+    isApplied = false;
+    act({ apply: revert, revert: apply, send: async () => (await isAgreed) && sendOpposite(await sent) });
+  };
+  if (text) {
+    showNotice(text, sendOpposite && takeBack);
+  }
+  return isAgreed;
 }
 
 addEventListener("keydown", (event) => {
-  const isTyping = event.target.closest?.("input:not([type='checkbox']), textarea, dialog[open]");
-  if (undo && event.key === "z" && (event.ctrlKey || event.metaKey) && !event.shiftKey && !isTyping) {
+  if (undo && event.key === "z" && !event.shiftKey && !event.altKey && !event.defaultPrevented && !isTyping(event)) {
     event.preventDefault();
     undo();
   }

@@ -8,12 +8,14 @@ import { onConnection } from "./events.js";
 import { userName } from "./http.js";
 import "./notifications.js";
 import "./people-field.js";
+import { followPlaces } from "./places.js";
 import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
 if (userName) {
   reportTimeZone();
   reportActivity();
+  followPlaces();
 }
 
 const banner = document.querySelector("[data-connection]");

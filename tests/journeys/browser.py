@@ -127,6 +127,13 @@ class Visitor:
         if findings:
             raise AssertionError(f"{self.page.url}:\n" + "\n".join(findings))
 
+    def slow_down(self, latency_ms: int = 300) -> None:
+        """Delay each request of the page, as a slow network does."""
+        session = self.context.new_cdp_session(self.page)
+        session.send("Network.enable")
+        conditions = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
+        session.send("Network.emulateNetworkConditions", conditions | {"latency": latency_ms})
+
     def check_phone_width(self) -> None:
         """Raise AssertionError if the present page is wider than a phone."""
         self.page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})

@@ -22,6 +22,7 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
+from penncloud.web.core.link_previews import LinkPreviews
 from penncloud.web.core.rendering import create_templates
 from penncloud.web.core.request import WebRequest
 
@@ -79,6 +80,7 @@ class WebContext:
     dns: DnsClient | None = None
     navigation: Navigation = field(init=False)
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
+    link_previews: LinkPreviews = field(factory=LinkPreviews)
     templates: Templates = field(init=False)
 
     def __attrs_post_init__(self) -> None:

@@ -1,0 +1,34 @@
+// Lets each part open where the user has left it. A page takes part with `data-place` on any element.
+
+const PREFIX = "place:";
+const RETURNING = "returning-to"; // the part whose remembered place this tab is loading
+
+const currentPart = () => document.querySelector(".apps [aria-current]")?.getAttribute("href");
+
+/** Remember the present address for its part. */
+export function rememberPlace() {
+  if (currentPart() && document.querySelector("[data-place]")) {
+    localStorage.setItem(PREFIX + currentPart(), location.pathname + location.search);
+  }
+}
+
+/** Let the links to other parts lead to their places. The link of the present part leads to its beginning. */
+export function followPlaces() {
+  const returning = sessionStorage.getItem(RETURNING);
+  sessionStorage.removeItem(RETURNING);
+  if (returning && document.querySelector("[data-missing]")) {
+    localStorage.removeItem(PREFIX + returning);
+    location.replace(returning);
+    return;
+  }
+  rememberPlace();
+  document.querySelector(".apps")?.addEventListener("click", (event) => {
+    const part = event.target.closest("a:not([aria-current])")?.getAttribute("href");
+    const place = part && localStorage.getItem(PREFIX + part);
+    if (place && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+      event.preventDefault();
+      sessionStorage.setItem(RETURNING, part);
+      location.assign(location.origin + place);
+    }
+  });
+}
