@@ -29,7 +29,7 @@ class LinkPreviews:
     _describers: dict[str, Describer] = field(factory=dict)
 
     def add(self, prefix: str, describe: Describer) -> None:
-        """`describe` checks the rights of the request's user. It returns None or raises if it has nothing to show."""
+        """`describe` checks the rights of the request's user, and returns None or raises without them."""
         self._describers[prefix] = describe
 
     async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
