@@ -46,6 +46,8 @@ _REFUSALS: Final = (
     NoSuchCollection,
     QuotaExceeded,
 )
+# The fields that the address of the form can fill in.
+_PREFILLED: Final = ("title", "description", "attendees")
 _NAMES: Final = {"when": "time", "is_private": "privacy", "is_free": "free time"}
 
 
@@ -88,7 +90,8 @@ class EventForm(Pages):
     async def show_new(self, request: WebRequest) -> bytes:
         zone = time_zone(request)
         now = datetime.fromtimestamp(self._context.environment.now(), zone)
-        typed = Typed(DEFAULT, _proposed(request.query, now, zone))
+        texts: dict[str, Any] = {x: request.query.text(x, "").strip() for x in _PREFILLED}
+        typed = Typed(DEFAULT, _proposed(request.query, now, zone), **texts)
         return await self._page(request, typed, typed)
 
     async def create(self, request: WebRequest) -> bytes:

@@ -3,10 +3,11 @@
 const TIMES = ["start_date", "start_time", "end_date", "end_time", "all_day", "days", "opened"];
 const finished = new WeakSet(); // forms that are saved or cancelled
 
-/** All new events share one draft, so that it is found again at whatever time the user clicks. */
+/** New events share one draft, so that it is found again at whatever time the user clicks. A prefilled form has its own. */
 function keyOf(url) {
-  const { pathname, search } = new URL(url, location.href);
-  return `calendar-draft:${pathname}${pathname === "/calendar/new" ? "" : search}`;
+  const { pathname, search, searchParams } = new URL(url, location.href);
+  const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees"].some((name) => searchParams.has(name));
+  return `calendar-draft:${pathname}${isBlank ? "" : search}`;
 }
 
 export function forgetDraft(form, url) {

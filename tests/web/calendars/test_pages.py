@@ -104,6 +104,13 @@ class PagesCase(ApiCase):
 
 
 class FormTests(PagesCase):
+    async def test_the_address_of_a_new_event_fills_in_its_texts_and_attendees(self):
+        query = "title=%3Cb%3ETea&description=One%0ATwo&attendees=Eve+%3Ceve@far.example%3E"
+        await self.save(await self.form(f"/calendar/new?start=2023-12-04T09:00&{query}"))
+        page = (await self.browser.get((await self.events())[0]["url"])).text
+        for text in ("&lt;b&gt;Tea", "One\nTwo", "eve@far.example"):
+            self.assertIn(text, page)
+
     async def test_a_form_that_is_sent_again_creates_one_event(self):
         form = await self.form("/calendar/new?start=2023-12-04T09:00")
         answers = [await self.save(form, title=x) for x in ("Tea", "Tea", "Walk")]
