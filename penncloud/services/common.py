@@ -37,6 +37,7 @@ from penncloud.services.identity.logins.passkeys import Passkeys
 from penncloud.services.identity.logins.revocation import Revocations
 from penncloud.services.identity.logins.sessions import Sessions
 from penncloud.services.identity.logins.ways_in import WaysIn
+from penncloud.services.identity.meetings import Meetings
 from penncloud.services.identity.oidc.links import OidcLinks
 from penncloud.services.identity.people import People
 from penncloud.services.identity.presence import Presence
@@ -129,6 +130,7 @@ class Common:
         )
         configured = self.http.sign_up, cluster.quota_bytes
         self.settings = CloudSettings(table, environment, self.migrations, self.audit, configured)
+        self.meetings = Meetings(self.settings, environment.entropy)
         self.quotas = Quotas(table, self.features, self.settings)
         self.search = Search(environment, self.features, self.audit)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)

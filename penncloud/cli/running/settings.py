@@ -1,4 +1,4 @@
-"""`penncloud settings`: who can sign up, the default quota, and the configuration of all machines."""
+"""`penncloud settings`: the settings of the whole cloud, and the configuration of all machines."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from penncloud.cli.running import _configuration
 from penncloud.platform.sizes import parse_quota, size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
+from penncloud.services.identity.meeting_address import parse_meeting_service
 
 
 def add_to(commands: Any) -> None:
@@ -36,6 +37,11 @@ def add_to(commands: Any) -> None:
         metavar="GB",
         help='replaces quota_gb in [cluster]: a number of GB, a size such as "500 MB", "none" or "default"',
     )
+    parser.add_argument(
+        "--meeting-service",
+        metavar="URL",
+        help='the service at which chat and events open rooms for calls, such as a Jitsi server, or "none"',
+    )
     _configuration.add_options(parser)
     add_json_option(parser)
     add_cluster_options(parser)
@@ -47,6 +53,8 @@ def _run(arguments: argparse.Namespace) -> int:
         changes["sign_up"] = None if arguments.sign_up == "default" else arguments.sign_up
     if arguments.default_quota is not None:
         changes["default_quota_bytes"] = parse_quota(arguments.default_quota)
+    if arguments.meeting_service is not None:
+        changes["meeting_service"] = parse_meeting_service(arguments.meeting_service)
 
     keys = _configuration.read_changes(arguments)
 
@@ -61,6 +69,8 @@ def _run(arguments: argparse.Namespace) -> int:
             size = size_text(quota) if quota else "none"
             print(f"sign-up: {settings.sign_up or 'as sign_up in [http]'}")
             print(f"default quota: {'as quota_gb in [cluster]' if quota is None else size}")
+            if settings.meeting_service or "meeting_service" in changes:
+                print(f"meeting service: {settings.meeting_service or 'none'}")
             for line in _configuration.lines(report):
                 print(line)
         return FAILED if keys.values and report is not None and report.errors else DONE

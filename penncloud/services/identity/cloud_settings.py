@@ -1,4 +1,4 @@
-"""Settings that administrators change while the cloud runs. They replace keys of the configuration."""
+"""Settings that administrators change while the cloud runs. Some replace keys of the configuration."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from penncloud.platform.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migrations
-from penncloud.services.base.records import RowKind, current_reading, json_of, valid_until
-from penncloud.store.table import Table, Unavailable
+from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
+from penncloud.services.identity.meeting_address import parse_meeting_service
+from penncloud.store.table import SubOperation, Table, Unavailable
 
 SETTINGS_ROW: Final = RowKind(
-    "cloud-settings", "The settings that replace keys of the configuration."
+    "cloud-settings", "The settings that administrators change while the cloud runs."
 )
 # Every upload and delivery needs the default quota, so each process keeps the settings for so long.
 KEPT_S: Final = 10
@@ -27,21 +28,35 @@ SignUp = Literal["open", "invitation", "closed"]
 SIGN_UP_MODES: Final[tuple[SignUp, ...]] = get_args(SignUp)
 
 
-class Settings(msgspec.Struct, frozen=True):
-    """Where a setting is null, the configuration applies. A quota of 0 is no limit."""
+class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Where a setting is null, the configuration applies. A quota of 0 is no limit.
 
+    `meeting_service` is the address to which the names of rooms are appended, and missing if there is none.
+    """
+
+    sign_up: SignUp | None
+    default_quota_bytes: int | None
+    meeting_service: str = ""
+
+
+class _AccountSettings(msgspec.Struct, frozen=True):
     sign_up: SignUp | None = None
     default_quota_bytes: int | None = None
 
 
 _SETTINGS: Final = SETTINGS_ROW.column(
-    "settings", json_of(Settings), "who can sign up, and the default quota"
+    "settings", json_of(_AccountSettings), "who can sign up, and the default quota"
+)
+# A cell of its own, because release 0.4 drops unknown fields when it writes the other.
+_MEETING_SERVICE: Final = SETTINGS_ROW.column(
+    "meeting-service", TEXT, "the address of the service for calls"
 )
 
 
 class SettingChanges(TypedDict, total=False):
     sign_up: SignUp | None
     default_quota_bytes: int | None
+    meeting_service: str | None  # as it was typed
 
 
 class CloudSettings:
@@ -76,6 +91,11 @@ class CloudSettings:
         """Whether to offer signing up, according to the last `refresh`."""
         return ((self._kept and self._kept.sign_up) or self.configured_sign_up) == "open"
 
+    @property
+    def seems_to_have_meetings(self) -> bool:
+        """Whether a meeting service is named, according to the last `refresh`."""
+        return bool(self._kept and self._kept.meeting_service)
+
     async def default_quota_bytes(self) -> int:
         await self.refresh()
         quota = (self._kept or await self.stored()).default_quota_bytes
@@ -96,24 +116,37 @@ class CloudSettings:
 
     @retry_on_conflict
     async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
-        """Change some settings. Raises UpgradePending."""
-        old, version = await self._read()
+        """Change some settings. Raises UpgradePending and BadMeetingService."""
+        if "meeting_service" in changes:
+            changes["meeting_service"] = parse_meeting_service(changes["meeting_service"] or "")
+        old, operations = await self._read()
         new = msgspec.structs.replace(old, **changes)
         if new != old:
-            await self._migrations.require_upgrade("these settings")
-            await self._row.put_if_version(_SETTINGS, version, new)
+            if (new.sign_up, new.default_quota_bytes) != (old.sign_up, old.default_quota_bytes):
+                await self._migrations.require_upgrade("these settings")
+                accounts = _AccountSettings(new.sign_up, new.default_quota_bytes)
+                operations.append(_SETTINGS.put(accounts))
+            if new.meeting_service != old.meeting_service:
+                operations.append(_MEETING_SERVICE.put(new.meeting_service))
+            await self._row.mutate(operations)
             self._kept = new
-            await self._audit.record(actor, "change settings", _describe(new))
+            await self._audit.record(actor, "change settings", _describe(old, new))
         return new
 
-    async def _read(self, deadline_s: float | None = None) -> tuple[Settings, int]:
-        slot = await self._row.with_deadline(deadline_s).read(_SETTINGS)
-        self._kept = slot.value_or(Settings())
+    async def _read(self, deadline_s: float | None = None) -> tuple[Settings, list[SubOperation]]:
+        """Return the settings, and the conditions that they are unchanged."""
+        row = self._row.with_deadline(deadline_s)
+        slot, service = await row.read_many((_SETTINGS, _MEETING_SERVICE))
+        accounts = slot.value_or(_AccountSettings())
+        self._kept = Settings(accounts.sign_up, accounts.default_quota_bytes, service.value_or(""))
         self._read_at, self._is_available = self._now(), True
-        return self._kept, slot.version
+        return self._kept, [slot.if_unchanged(), service.if_unchanged()]
 
 
-def _describe(settings: Settings) -> str:
+def _describe(old: Settings, settings: Settings) -> str:
     quota = settings.default_quota_bytes
     size = size_text(quota) if quota else quota_text(quota)
-    return f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
+    text = f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
+    if settings.meeting_service != old.meeting_service:
+        text += f", meeting service: {settings.meeting_service or 'none'}"
+    return text

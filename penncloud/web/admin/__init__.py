@@ -83,6 +83,7 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/audit.csv")(audit.download)
     get("/admin/settings")(settings.show)
     post("/admin/settings")(settings.save)
+    post("/admin/settings/meetings")(settings.save_meeting_service)
 
     users = UserPages(context)
     get("/admin/users")(users.users)

@@ -1,4 +1,4 @@
-"""Admin page "Settings": who can sign up, the default quota, and the configuration of all machines."""
+"""Admin page "Settings": the settings of the whole cloud, and the configuration of all machines."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 from penncloud.platform.sizes import BadSize, parse_quota, quota_text
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
+from penncloud.services.identity.meeting_address import BadMeetingService
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
@@ -28,9 +29,10 @@ class SettingsPages(AdminPages):
         values = {
             "sign_up": stored.sign_up or "",
             "quota": "" if quota is None else quota_text(quota),
+            "meeting_service": stored.meeting_service,
         }
         if problem:
-            values = {name: request.form().text(name, "") for name in values}
+            values = {name: request.form().text(name, value) for name, value in values.items()}
         report = None
         with suppress(Unavailable):  # The form does not need the coordinators.
             report = await self._cloud.feature(ClusterFeature).configuration()
@@ -48,4 +50,12 @@ class SettingsPages(AdminPages):
         await self._cloud.settings.change(
             request.login.name, sign_up=mode, default_quota_bytes=quota
         )
+        return see_other(request, "/admin/settings?done=saved")
+
+    async def save_meeting_service(self, request: WebRequest) -> bytes:
+        typed = request.form().text("meeting_service")
+        try:
+            await self._cloud.settings.change(request.login.name, meeting_service=typed)
+        except BadMeetingService as error:
+            return await self.show(request, str(error))
         return see_other(request, "/admin/settings?done=saved")

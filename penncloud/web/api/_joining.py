@@ -15,6 +15,7 @@ from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.cloud_settings import Settings, SignUp
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.services.identity.meeting_address import BadMeetingService
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
@@ -42,10 +43,11 @@ class UserImport(Body, frozen=True):
 
 
 class SettingsChange(Body, frozen=True):
-    """Missing fields stay as they are. With null, the configuration applies again."""
+    """Missing fields stay as they are. With null, the configuration applies again, or calls are off."""
 
     sign_up: SignUp | UnsetType | None = UNSET
     default_quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
+    meeting_service: str | UnsetType | None = UNSET
 
 
 class AuditRecord(msgspec.Struct):
@@ -89,7 +91,7 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
 
 @api.route("GET", "/settings")
 async def get_settings(call: Call) -> Settings:
-    """Return the settings that replace `sign_up` and `quota_gb` of the configuration."""
+    """Return the settings that replace `sign_up` and `quota_gb`, and the meeting service."""
     return await call.cloud.settings.stored()
 
 
@@ -99,9 +101,11 @@ async def get_configuration(call: Call) -> ConfigurationReport:
     return await call.cloud.feature(ClusterFeature).configuration() or ConfigurationReport()
 
 
-@api.route("PATCH", "/settings", UPGRADE_PENDING)
+@api.route(
+    "PATCH", "/settings", UPGRADE_PENDING, Refusal(409, "bad_meeting_service", BadMeetingService)
+)
 async def change_settings(call: Call, body: SettingsChange) -> Settings:
-    """Change who can sign up, or the default quota."""
+    """Change who can sign up, the default quota, or the meeting service."""
     given: Any = {
         key: each for key, each in msgspec.structs.asdict(body).items() if each is not UNSET
     }

@@ -45,6 +45,12 @@ class JoiningCommandTests(CommandCase):
             output = self.command(0, f"user import {path} --dry-run --skip-guests {option}")
             self.assertIn("Line 2: skipped as a guest.", output)
 
+    def test_meeting_service(self):
+        self.command(0, "settings --meeting-service meet.example.org/")
+        self.command(1, "settings --meeting-service meet.example.org/standup")
+        self.assertIn("meeting service: https://meet.example.org/\n", self.command(0, "settings"))
+        self.assertIn("meeting service: none", self.command(0, "settings --meeting-service none"))
+
     def test_settings(self):
         self.command(0, "settings --sign-up Closed --default-quota 500MB")
         self.assertEqual(self.command(0, "settings"), "sign-up: closed\ndefault quota: 500 MB\n")

@@ -65,6 +65,7 @@ def _first_id(form):
 
 PAGES = [
     does("GET /(|session|share)", USERS),
+    does("POST /meetings/room", USERS),
     sees("GET /account(|/tokens|/export)", HOLD),
     does("GET /account/(profile|mail-apps|file-apps|calendar-apps|apple.mobileconfig)", USERS),
     changes("POST /logout", HOLD),

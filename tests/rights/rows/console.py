@@ -22,6 +22,7 @@ def build(world):
     for user in sorted(ADMINS):
         world.servers.wait(world.servers.cloud.notifications.add(user, alert))
     world.make(CONSOLE, f'PATCH {V1}/settings {{"sign_up": "invitation"}}')
+    world.make(CONSOLE, "POST /admin/settings/meetings meeting_service=meet.test")
     invited = world.make(CONSOLE, "POST /admin/users/invite note=$secret")
     world.define(None, invited=invited.find(r"invitation=([\w-]+)"))
     invitation = world.make(CONSOLE, "GET /admin/add-user").find('name="id" value="([^"]+)')
@@ -56,6 +57,7 @@ PEOPLE = [
     only("POST /admin/rooms/(create name=new&title=New|delete name=hall)"),
     only("POST /admin/links/revoke link=$link"),
     only("POST /admin/settings sign_up=open&quota=1GB"),
+    only("POST /admin/settings/meetings meeting_service=calls.test"),
 ]
 PEOPLE_API = [
     only(f"GET {V1}/(users|users/newcomer|users/newcomer/tokens|groups|groups/lab|deletions)"),

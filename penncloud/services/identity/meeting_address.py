@@ -1,0 +1,51 @@
+"""Reads the address of a meeting service as an administrator types or pastes it."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from urllib.parse import quote, urlsplit
+
+from penncloud.platform.errors import PennCloudError
+
+MAX_CHARACTERS: Final = 200
+# A host with a port, as in meet.example.org:8443, has no scheme.
+_SCHEME: Final = re.compile(r"[a-z][a-z0-9+.-]*:(?!\d+(?:/|$))", re.IGNORECASE)
+_HOST: Final = re.compile(r"[a-z0-9_-]+(\.[a-z0-9_-]+)*\.?|[0-9a-f:.]+")
+
+
+class BadMeetingService(PennCloudError):
+    """The text is not the address of a meeting service. The message tells why."""
+
+
+def parse_meeting_service(text: str) -> str:
+    """Return an address that ends with "/", or "" for an empty text or "none". Raises BadMeetingService."""
+    text = text.strip().strip("<>\"'")
+    if text.lower() in ("", "none"):
+        return ""
+    if len(text) > MAX_CHARACTERS:
+        raise BadMeetingService(f"The address can have at most {MAX_CHARACTERS} characters.")
+    no_address = BadMeetingService(f"“{text}” is not an address such as https://meet.example.org.")
+    try:
+        url = urlsplit(text if _SCHEME.match(text) else f"https://{text.lstrip('/')}")
+        host, port = (url.hostname or "").encode("idna").decode(), url.port
+    except ValueError as error:
+        raise no_address from error
+    if url.scheme not in ("http", "https"):
+        raise BadMeetingService("The address of a meeting service begins with https:// or http://.")
+    if not _HOST.fullmatch(host) or not text.isprintable() or " " in text:
+        raise no_address
+    if "@" in url.netloc:
+        raise BadMeetingService("The address cannot have a username or password. All would see it.")
+    host = f"[{host}]" if ":" in host else host
+    origin = f"{url.scheme}://{host}:{port}" if port else f"{url.scheme}://{host}"
+    folder, _, last = quote(re.sub("/+", "/", url.path), safe="/%").rpartition("/")
+    service = f"{origin}{folder}/"
+    if last:
+        raise BadMeetingService(
+            f"“{last}” looks like a room. Enter {service} without it, or {service}{last}/ if the names of"
+            " rooms follow that path."
+        )
+    if url.query or url.fragment:
+        raise BadMeetingService(f"The name of a room cannot follow “?” or “#”. Enter {service}")
+    return service
