@@ -4,8 +4,11 @@
 // something else. Keys and buttons must act on that.
 
 import { repeating, request } from "./http.js";
+import { clickedLink } from "./leaving.js";
 import { rememberPlace } from "./places.js";
 import { localizeTimes } from "./times.js";
+
+export { isPlainClick } from "./leaving.js";
 
 const SCROLL_POSITIONS = "scroll-positions";
 const MAX_SCROLL_POSITIONS = 100;
@@ -21,10 +24,6 @@ export function parsePage(text) {
 export async function loadPage(url, options = {}) {
   return parsePage(await (await request(url, { ...options, headers: { accept: "text/html", ...options.headers } })).text());
 }
-
-/** Return whether a click on a link means to open it in this tab. */
-export const isPlainClick = (event) =>
-  !(event.defaultPrevented || event.button || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
 
 /** Return whether a key belongs to a field or a dialog, and so is no shortcut. */
 export const isTyping = ({ target, isComposing }) =>
@@ -70,8 +69,8 @@ export class Navigation {
     this.#view = { choose() {}, load: (url, signal) => loadPage(url, { signal }), fail: () => location.reload(), ...view };
     // On the window, so that the page's own listeners come first.
     addEventListener("click", (event) => {
-      const link = event.target.closest?.("a[href]:not([download], [target], [href^='#'])");
-      if (link && isPlainClick(event) && link.origin === location.origin && this.#view.owns(new URL(link.href), link)) {
+      const link = clickedLink(event);
+      if (link && link.origin === location.origin && this.#view.owns(new URL(link.href), link)) {
         event.preventDefault();
         this.go(link.href);
       }

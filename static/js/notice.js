@@ -1,5 +1,6 @@
 // Notice with the result of an action, and a button that undoes it.
 
+import { holdPage } from "./leaving.js";
 import { isTyping } from "./navigation.js";
 
 const place = () => document.querySelector("[data-notice]");
@@ -52,6 +53,7 @@ export function act({ apply, revert, send, text, undo: sendOpposite }) {
     showNotice(`That did not work. ${error.message}`);
     return false;
   });
+  holdPage(isAgreed);
   const takeBack = () => {
     isApplied = false;
     act({ apply: revert, revert: apply, send: async () => (await isAgreed) && sendOpposite(await sent) });

@@ -1,5 +1,7 @@
 // Lets each part open where the user has left it. A page takes part with `data-place` on any element.
 
+import { isPlainClick, leaveTo } from "./leaving.js";
+
 const PREFIX = "place:";
 const RETURNING = "returning-to"; // the part whose remembered place this tab is loading
 
@@ -25,10 +27,10 @@ export function followPlaces() {
   document.querySelector(".apps")?.addEventListener("click", (event) => {
     const part = event.target.closest("a:not([aria-current])")?.getAttribute("href");
     const place = part && localStorage.getItem(PREFIX + part);
-    if (place && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+    if (place && isPlainClick(event)) {
       event.preventDefault();
       sessionStorage.setItem(RETURNING, part);
-      location.assign(location.origin + place);
+      leaveTo(location.origin + place);
     }
   });
 }
