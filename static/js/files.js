@@ -3,7 +3,8 @@
 import { subscribe } from "./events.js";
 import { getJson, postJson } from "./http.js";
 import { showDetails } from "./files/details.js";
-import { askName, choose, pickFolder } from "./files/dialogs.js";
+import { askName, choose } from "./files/dialogs.js";
+import { pickFolder } from "./files/picker.js";
 import { acceptDrops } from "./files/drop.js";
 import { entryOf, Listing, neighbour } from "./files/listing.js";
 import { share } from "./files/share.js";
@@ -138,9 +139,9 @@ const actions = {
   },
   async move(entries) {
     const folder = listing.folder;
-    const without = new Set([folder, ...entries.map((entry) => entry.id)]);
+    const without = new Set(entries.map((entry) => entry.id));
     const warning = (id) => (shareOf(id) === shareOf(folder) ? "" : "Files that move to another owner lose their shares and links.");
-    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without, warning });
+    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without, refused: folder, warning });
     if (target && (!warning(target.id) || await acceptsEndings(entries, folder, target))) {
       const { done } = await changeInBatches("/file/move", entries, { folder, target: target.id });
       if (done === entries.length) {

@@ -1,6 +1,8 @@
 """Files in the browser.
 
 - `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
+- `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access
+- `_picker.py`: the dialog in which other pages let the user choose files
 - `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
 - `_notes.py`: the editor for text files, and their endpoints in the JSON API
@@ -28,6 +30,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._activity import ActivityPage
+from penncloud.web.files._addresses import Addresses
 from penncloud.web.files._api import api
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
@@ -35,6 +38,7 @@ from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, 
 from penncloud.web.files._folders import FolderPages
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
+from penncloud.web.files._picker import FilePicker
 from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shared_by_me import SharedByMe
@@ -65,7 +69,13 @@ def mount(app: Application, context: WebContext) -> None:
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: FILE_ROWS.row(session.name)))
     context.events.add("share", ShareTopic(context.cloud.files))
+    api.mount(app, context)
+    teams_api.mount(app, context)
+    mount_notes(app, context)
+    _mount_pages(app, context)
 
+
+def _mount_pages(app: Application, context: WebContext) -> None:
     def route(url: str, function: Callable[..., Awaitable[bytes | None]], **options: Any) -> None:
         app.route(url, **options)(with_error_responses(function))
 
@@ -74,6 +84,12 @@ def mount(app: Application, context: WebContext) -> None:
     route("/files/<path:path>", folders.path)
     route("/file/list", folders.listing)
     route("/file/entry", actions.entry)
+    addresses = Addresses(context)
+    route("/f/<owner>/<entry_id>", addresses.show)
+    for prefix in ("/f/", "/files/"):
+        context.link_previews.add(prefix, addresses.describe_link)
+    for url in ("/file/picker", "/mail/files"):
+        route(url, FilePicker(context).show)
     search = SearchPages(context)
     route("/file/search", search.search)
     route("/file/recent", search.recent)
@@ -106,9 +122,6 @@ def mount(app: Application, context: WebContext) -> None:
     ):
         route(f"/file/{name}", action, methods=["POST"])
 
-    api.mount(app, context)
-    teams_api.mount(app, context)
-    mount_notes(app, context)
     sharing_route = partial(app.route, errors={FilesError: 404})
     dialog = ShareDialog(context)
     sharing_route("/file/share")(dialog.show)

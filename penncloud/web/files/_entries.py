@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import lru_cache, wraps
 from typing import Any, Final
 from urllib.parse import quote, urlencode
@@ -11,6 +11,7 @@ from urllib.parse import quote, urlencode
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.files.home.addresses import PREFIX, address_of
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.services.files.tree.entries import (
@@ -128,15 +129,23 @@ def wants_hidden(request: WebRequest) -> bool:
 
 
 def describe(
-    entry: Entry, names: tuple[str, ...], url: str = "", *, is_shared: bool = False
+    entry: Entry,
+    names: tuple[str, ...],
+    url: str = "",
+    *,
+    is_shared: bool = False,
+    stored_by: str = "",
 ) -> dict[str, Any]:
     """Return an entry for pages and scripts. `names` is the path of its folder.
 
     `url` is its address, if that is not below `/files/`. `is_shared`: the user shares it with others.
+    With its owner as `stored_by`, `link` is its lasting address, and `page` also works for other users.
     """
     quoted, is_folder = quote(entry.name, safe=""), entry.is_folder
     folder_url, details_url = _addresses_in(entry.folder, names)
     url = url or folder_url + quoted
+    page = url if is_folder else f"{url}?preview=1"
+    key = stored_by and address_of(stored_by, entry.id).key
     return {
         "name": entry.name,
         "kind": entry.kind,
@@ -148,11 +157,13 @@ def describe(
         "is_shared": is_shared,
         "icon": icon(entry.name, is_folder),
         "url": url,
+        "link": key and PREFIX + key,
+        "page": f"{page}{'?' if is_folder else '&'}id={key}" if key else page,
         "download": f"/file/zip?folder={quote(entry.id)}" if is_folder else url,
         "hides_download": not entry.can_download,
         "details": details_url + quoted.replace("%20", "+"),
         "view": f"{url}?view=1" if not is_folder and inline_type(entry.name) else "",
-        "preview": "" if is_folder else f"{url}?preview=1",
+        "preview": "" if is_folder else page,
         "thumbnail": f"{url}?thumbnail={entry.blob.id}" if has_thumbnail(entry) else "",
         "picture": f"{url}?picture={entry.blob.id}",
         "size": entry.size,
@@ -160,6 +171,21 @@ def describe(
         "modified": iso_time(entry.modified),
         "modified_text": time_text(entry.modified),
     }
+
+
+async def describe_found(home: Home, found: Sequence[tuple[Folder, Entry]]) -> list[dict[str, Any]]:
+    """Return entries of several folders, each with its folder."""
+    addresses = await home.addresses([entry for _, entry in found])
+    return [
+        describe(entry, folder.names, stored_by=address.owner)
+        | {
+            "folder": folder.names[-1] if folder.names else "Files",
+            "folder_id": folder.id,
+            "folder_path": " / ".join(("Files", *folder.names)),
+            "folder_url": url_of(folder.names),
+        }
+        for (folder, entry), address in zip(found, addresses, strict=True)
+    ]
 
 
 @lru_cache(16)

@@ -14,6 +14,7 @@ from penncloud.platform.cache import Cache
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
+from penncloud.services.files.home.addresses import Address, address_of, parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, TooDeep, Use
@@ -24,6 +25,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import reader_zone
+from penncloud.web.files._addresses import Addresses
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
     FilePages,
@@ -49,10 +51,13 @@ class _Item(msgspec.Struct, gc=False):
     entry: Entry
     names: tuple[str, ...]  # the path of its folder
     is_shared: bool
-    owner_name: str
+    stored_by: str
+    owner_name: str = ""
 
     def described(self) -> dict[str, Any]:
-        described = describe(self.entry, self.names, is_shared=self.is_shared)
+        described = describe(
+            self.entry, self.names, is_shared=self.is_shared, stored_by=self.stored_by
+        )
         if self.owner_name:
             described["owner_name"] = self.owner_name
         return described
@@ -61,6 +66,7 @@ class _Item(msgspec.Struct, gc=False):
 @frozen
 class _Page:
     folder: Folder
+    address: Address | None  # None for the root
     can_edit: bool
     denied: tuple[Use, ...]
     rows: Markup
@@ -77,17 +83,25 @@ class FolderPages(FilePages):
         )
         # Not among the fragments of templates, because an `Entry` has no hash. It is the version here.
         self._rows: Cache[Hashable, str] = Cache(MAX_RENDERED_BYTES)
+        self._addresses = Addresses(context)
 
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:
         home = self._home(request)
         key = request.login.name, request.uri, wants_hidden(request), reader_zone.get()
-        found = await self._pages.get(key, partial(self._find, request, home, path))
+        address = parse_address(request.query.text("id", ""))
+        try:
+            found = await self._pages.get(key, partial(self._find, request, home, path, address))
+        except (NoSuchEntry, TooDeep) as error:
+            if address is None:
+                raise WebError(404, sentence(error)) from error
+            return await self._addresses.follow(request, address, has_viewer=False)
         if isinstance(found, _Page):
             return self._respond(request, found)
         if path.endswith("/"):
             raise WebError(404, "There is no such folder.")
         folder = tuple(names_of(path)[:-1])
-        file = describe(found, folder)
+        [address] = await home.addresses([found])
+        file = describe(found, folder, stored_by=address.owner)
         preview = await requested_preview(
             self._context, request, home, found, file, folder_url=url_of(folder)
         )
@@ -96,20 +110,23 @@ class FolderPages(FilePages):
         await send_content(request, home, found, bool(request.query.text("view", "")))
         return None
 
-    async def _find(self, request: WebRequest, home: Home, path: str) -> _Page | Entry:
-        try:
-            await home.read_ahead(names_of(path), DOWNLOAD)
-            found = await home.resolve(names_of(path))
-        except (NoSuchEntry, TooDeep) as error:
-            raise WebError(404, sentence(error)) from error
+    async def _find(
+        self, request: WebRequest, home: Home, path: str, address: Address | None
+    ) -> _Page | Entry:
+        await home.read_ahead(names_of(path), DOWNLOAD)
+        found = await home.resolve(names_of(path))
+        if address is not None and address != address_of(address.owner, found.id):
+            raise NoSuchEntry("this path leads to something else")
         if isinstance(found, Entry):
             valid_until(0)  # Reading a file with its content is as fast as asking for stamps.
             return found
-        items, cursor = await self._list(
-            request, home, found, request.query.text("from", ""), PAGE_ENTRIES
-        )
         place = await home.places.place(found.id)
-        return _Page(found, place.can_edit, place.denied, await self._render(items), cursor)
+        owner, start = place.tree.user, request.query.text("from", "")
+        items, cursor = await self._list(request, home, found, owner, start)
+        address = None if found.id == ROOT else address_of(owner, found.id)
+        return _Page(
+            found, address, place.can_edit, place.denied, await self._render(items), cursor
+        )
 
     async def _render(self, items: list[_Item]) -> Markup:
         macros: Any = self._context.templates.get_template("files/parts.html").module
@@ -133,6 +150,7 @@ class FolderPages(FilePages):
             request,
             "files/folder.html",
             folder=page.folder,
+            address=page.address,
             is_read_only=not page.can_edit,
             denied=page.denied,
             crumbs=breadcrumbs(page.folder),
@@ -150,7 +168,14 @@ class FolderPages(FilePages):
         )
 
     async def _list(
-        self, request: WebRequest, home: Home, folder: Folder, cursor: str, limit: int
+        self,
+        request: WebRequest,
+        home: Home,
+        folder: Folder,
+        owner: str,
+        cursor: str,
+        *,
+        limit: int = PAGE_ENTRIES,
     ) -> tuple[list[_Item], str]:
         """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
         order, is_descending = _order(request)
@@ -168,7 +193,7 @@ class FolderPages(FilePages):
         )
         names = folder.names
         items = [
-            _Item(each, names, each.id.rpartition(":")[2] in shared_ids, "")
+            _Item(each, names, each.id.rpartition(":")[2] in shared_ids, each.owner or owner)
             for each in listing.entries
         ]
         shared = [each for each in items if each.entry.owner and not each.entry.is_team_folder]
@@ -184,8 +209,9 @@ class FolderPages(FilePages):
         limit = query.integer("limit", 200, 1, 500)
         folder = await home.folder(query.text("folder"))
         shows_hidden(request)  # sets the cookie
-        items, cursor = await self._list(request, home, folder, query.text("cursor", ""), limit)
         place = await home.places.place(folder.id)
+        owner, start = place.tree.user, query.text("cursor", "")
+        items, cursor = await self._list(request, home, folder, owner, start, limit=limit)
         return json_response(
             request,
             {

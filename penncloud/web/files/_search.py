@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from attrs import evolve
 
 from penncloud.services.base.text_index.highlights import highlight
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_search
-from penncloud.services.files.tree.entries import Entry, Folder
 from penncloud.services.files.word_search import search_files
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import FilePages, describe, url_of
+from penncloud.web.files._entries import FilePages, describe_found
 
 _MAX_RESULTS: Final = 100
 _MAX_RECENT: Final = 50
@@ -34,10 +33,11 @@ class SearchPages(FilePages):
             evolve(query, is_for_page=True),
             _MAX_RESULTS,
         )
-        entries = [
-            _with_folder(each.folder, each.entry) | {"snippet": highlight(each.snippet, query)}
-            for each in found.hits
-        ]
+        entries = await describe_found(
+            self._home(request), [(x.folder, x.entry) for x in found.hits]
+        )
+        for entry, hit in zip(entries, found.hits, strict=True):
+            entry["snippet"] = highlight(hit.snippet, query)
         return self._context.page(
             request,
             "files/search.html",
@@ -52,14 +52,5 @@ class SearchPages(FilePages):
     async def recent(self, request: WebRequest) -> bytes:
         """Return the page with the files that were uploaded or changed last."""
         home = self._home(request)
-        entries = [_with_folder(*each) for each in await home.recent_uploads(_MAX_RECENT)]
+        entries = await describe_found(home, await home.recent_uploads(_MAX_RECENT))
         return self._context.page(request, "files/recent.html", path="/files", entries=entries)
-
-
-def _with_folder(folder: Folder, entry: Entry) -> dict[str, Any]:
-    return describe(entry, folder.names) | {
-        "folder": folder.names[-1] if folder.names else "Files",
-        "folder_id": folder.id,
-        "folder_path": " / ".join(("Files", *folder.names)),
-        "folder_url": url_of(folder.names),
-    }

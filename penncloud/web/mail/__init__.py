@@ -29,7 +29,6 @@ from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
-from penncloud.web.mail._file_picker import FilePicker
 from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._places import Places, folder_path, place_of
@@ -90,7 +89,6 @@ def mount(app: Application, context: WebContext) -> None:
     for how in ("reply", "reply-all", "forward", "edit"):
         get_form(f"{message}/{how}", defaults={"how": how})(compose.page_from)
     RecipientPages(context).mount(app)
-    app.route("/mail/files", errors={FilesError: 404})(FilePicker(context).show)
     max_bytes = context.cluster.max_message_bytes
     post_draft = partial(post, streamed=True, csrf_in_body=True, max_body_bytes=max_bytes)
     post_draft("/send")(compose.send)

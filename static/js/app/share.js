@@ -1,6 +1,6 @@
 // The page for what other apps have shared. An item leaves the browser's cache only when the server has it, or the user discards it.
 
-import { pickFolder } from "../files/dialogs.js";
+import { pickFolder } from "../files/picker.js";
 import { createTransfer } from "../files/transfers.js";
 import { getJson } from "../http.js";
 import { sizeText } from "../sizes.js";
@@ -63,7 +63,7 @@ async function upload(row, folder) {
 }
 
 async function save() {
-  const folder = await pickFolder({ title: "Save in a folder", action: "Save here", start: root.dataset.root, without: new Set() });
+  const folder = await pickFolder({ title: "Save in a folder", action: "Save here", start: root.dataset.root });
   if (!folder) {
     return;
   }

@@ -141,6 +141,8 @@ def _learn_ids(world, thing):
         ids = {"folder": folder, "root": folder.partition(":")[0]}
         for name, file in (("number", "a.txt"), ("picture", "p.png")):
             ids[name] = send(f"PROPFIND {NC}/files/$me/$path/{file} {ask}").find(r"fileid>(\d+)")
+        picker = send(f"GET /file/picker?folder={folder}")
+        ids["address"] = picker.find(r'data-name="a.txt" data-url="/f/([^"]+)"')
         versions = send(f"PROPFIND {NC}/versions/$me/versions/{ids['number']}")
         ids["version"] = versions.find(r"/versions/\d+/(\d+)")
         world.define(thing, user, **ids)
@@ -193,7 +195,8 @@ PAGES = [
     changes("PUT /file/content?folder=$folder&name=new text", EDIT),
     changes("POST /file/upload multipart folder=$folder&file=text", EDIT),
     changes("POST /files/tus", EDIT, TUS_NEW),
-    sees("GET /mail/files?folder=$folder", READ),
+    sees("GET (/file/picker|/mail/files)?folder=$folder(|&q=$word)", READ),
+    does("GET (/f/$address|/files/elsewhere?id=$address)", READ),
     does('POST /chat/c/general/attachments/copy {"path": "$folder/a.txt"}', READ),
     does(f"POST /mail/save multipart token={'a' * 32}&cloud=$folder/a.txt", READ),
 ]

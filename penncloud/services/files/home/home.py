@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Mapping,
+    Sequence,
+)
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -19,6 +27,7 @@ from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.recent import RecentUpload, recent_uploads
 from penncloud.services.files.history.trash import Trash, TrashPage
 from penncloud.services.files.history.versions import delete_file_versions, restore_version
+from penncloud.services.files.home.addresses import Address, address_of, find_readable
 from penncloud.services.files.home.places import SEPARATOR, Place, Places
 from penncloud.services.files.home.restored_folders import restore_and_reunite
 from penncloud.services.files.home.teams import Team, Teams
@@ -231,6 +240,32 @@ class Home:
                         return await self.folder(place.seen_id(folder.id)), place.seen(entry)
         raise NoSuchEntry("there is no such file or folder")
 
+    async def find_address(self, address: Address) -> tuple[Folder, Entry]:
+        """Return the file or folder with a lasting address, and its folder. Raises NoSuchEntry."""
+        ids = [address.entry_id]
+        for found in await find_readable(self._places, self._trees.tree(address.owner), ids):
+            return found
+        # The heir of an owner has the files with the same ids.
+        for found in await self.find_ids(ids):
+            return found
+        raise NoSuchEntry("this does not exist, or is not shared with you")
+
+    async def find_ids(self, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
+        """Return the entries with these ids that the user may read, whoever owns them, with their folders."""
+        owners = sorted({self._user, *(await self._own.mounts()).values()})
+        found = await gather(find_readable(self._places, self._trees.tree(x), ids) for x in owners)
+        return [each for of_owner in found for each in of_owner]
+
+    async def addresses(self, entries: Sequence[Entry]) -> Sequence[Address]:
+        """Return the lasting addresses of entries. Those within shared folders take one read together."""
+        shares = sorted({share_of(each) for each in entries if not each.owner} - {""})
+        owners = await self._own.mounts_among(shares) if shares else {}
+        return [address_of(x.owner or owners.get(share_of(x), self._user), x.id) for x in entries]
+
+    async def address(self, entry: Entry) -> str:
+        """Return the path at which everybody with access finds a file or folder."""
+        return (await self.addresses([entry]))[0].url
+
     async def list(self, folder_id: str, cursor: str | None = None, limit: int = 200) -> Listing:
         """Return up to `limit` entries: folders first, then files, in alphabetical order."""
         place = await self._places.place(folder_id)
@@ -311,11 +346,12 @@ class Home:
         return [(each.folder, each.entry) for each in found[:limit]]
 
     async def search(
-        self, query: str, limit: int, *, with_hidden: bool = True
+        self, query: str, limit: int, *, with_hidden: bool = True, folder_id: str = ROOT
     ) -> Sequence[tuple[Folder, Entry]]:
-        """Return entries whose names contain all words of `query`, with their folders."""
-        places: list[Place[Read]] = [Place(self._own, ROOT)]
-        places += [place for place, entry in await self._places.mounted() if entry.is_folder]
+        """Return entries below a folder whose names contain all words of `query`, with their folders."""
+        places = [await self._places.place(folder_id)]
+        if folder_id == ROOT:
+            places += [place for place, entry in await self._places.mounted() if entry.is_folder]
         found: list[tuple[Folder, Entry]] = []
         for place in places:
             names = self._trees.memory.names

@@ -1,0 +1,56 @@
+"""The lasting addresses `/f/OWNER/ID`, and previews of links to files.
+
+Pages show `/files/PATH?id=OWNER/ID` in the address bar. The path is that of the user who sees the page, and
+is read fastest. For whomever it leads to something else, the id counts.
+"""
+
+from __future__ import annotations
+
+from urllib.parse import SplitResult, parse_qs, urlencode
+
+from penncloud.platform.sizes import size_text
+from penncloud.services.files.home.addresses import Address, parse_address
+from penncloud.services.files.tree.entries import if_exists
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.link_previews import LinkPreview
+from penncloud.web.core.request import WebRequest
+from penncloud.web.files._entries import FilePages, describe, kind_text, url_of
+
+
+class Addresses(FilePages):
+    async def show(self, request: WebRequest, owner: str, entry_id: str) -> bytes:
+        address = parse_address(f"{owner}/{entry_id}")
+        if address is None:
+            raise WebError(404, "This is not the address of a file or folder.")
+        return await self.follow(request, address, has_viewer="download" not in _query(request))
+
+    async def follow(self, request: WebRequest, address: Address, *, has_viewer: bool) -> bytes:
+        """Redirect to the user's path of a file or folder, with the rest of the query string."""
+        home = self._home(request)
+        found = await if_exists(home.find_address(address))
+        if found is None:
+            raise WebError(404, "This does not exist, or is not shared with you.")
+        folder, entry = found
+        query = _query(request)
+        if has_viewer and not entry.is_folder:
+            query = {"preview": ["1"]} | query
+        query["id"] = [each.key for each in await home.addresses([entry])]
+        url = url_of((*folder.names, entry.name))
+        return see_other(request, f"{url}?{urlencode(query, doseq=True, safe='/')}")
+
+    async def describe_link(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
+        address = parse_address(parse_qs(url.query).get("id", [url.path])[0])
+        if address is None:
+            return None
+        folder, entry = await self._home(request).find_address(address)
+        return LinkPreview(
+            "files" if entry.is_folder else "file",
+            entry.name,
+            f"{kind_text(entry)}, {size_text(entry.size)}",
+            "" if entry.hides_view else describe(entry, folder.names)["thumbnail"],
+        )
+
+
+def _query(request: WebRequest) -> dict[str, list[str]]:
+    return parse_qs(request.uri.partition(b"?")[2].decode(errors="replace"))
