@@ -114,8 +114,10 @@ def _mount_settings(places: Places, context: WebContext) -> None:
     post("/settings/filters")(rules.change_filters)
 
 
-def _draft_page(compose: ComposePages, mailbox: MailboxPages) -> Callable[..., Awaitable[bytes]]:
-    async def show(request: WebRequest, uid: int) -> bytes:
+def _draft_page(
+    compose: ComposePages, mailbox: MailboxPages
+) -> Callable[..., Awaitable[bytes | None]]:
+    async def show(request: WebRequest, uid: int) -> bytes | None:
         """Open a draft for editing, or show it to a reader."""
         if place_of(request).access.can_edit:
             return await compose.resume(request, uid)

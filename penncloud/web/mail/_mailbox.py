@@ -41,6 +41,7 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._invitations import review_event
 from penncloud.web.mail._messages import MessageNotFound, MessagePages
 from penncloud.web.mail._places import place_of
+from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._replies import offers_reply_to_all
 from penncloud.web.mail._template_filters import shown_messages
 
@@ -218,8 +219,11 @@ class MailboxPages(MessagePages):
         ]
         return json_response(request, {"last_uid": last_uid, "messages": messages})
 
-    async def message(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
+    async def message(self, request: WebRequest, folder_id: str, uid: int) -> bytes | None:
         """Show a message, or the list if the message is no longer in this folder."""
+        if request.query.text("view", "") == "print":
+            await self._print(request, folder_id, uid)
+            return None
         place, mailbox = place_of(request), self._mailbox(request)
         try:
             overview, parsed = await both(
@@ -264,6 +268,27 @@ class MailboxPages(MessagePages):
             next_earlier=earlier[_SHOWN_NEIGHBOURS:],
             next_later=later[_SHOWN_NEIGHBOURS:],
         )
+
+    async def _print(self, request: WebRequest, folder_id: str, uid: int) -> None:
+        """Send the conversation of a message as one document. `?images=1` applies only to this message."""
+        mailbox = self._mailbox(request)
+        message = await self._messages.find(mailbox, folder_id, uid)
+        messages, is_cut = printed_messages(await thread_around(mailbox, message), message)
+        wants_images = request.query.text("images", "") == "1"
+        with_images = [
+            (wants_images and each == message)
+            or await allows_images(mailbox, self._image_sender(each))
+            for each in messages
+        ]
+        printout = Printout(self._context, self._messages, request)
+        await printout.begin(
+            message.entry.subject, has_remote_images=any(with_images), is_cut=is_cut
+        )
+        for each, shows_images in zip(messages, with_images, strict=True):
+            with suppress(MessageNotFound):
+                parsed = await self._messages.open(mailbox, each.folder, each.uid)
+                await printout.add(parsed, with_remote_images=shows_images)
+        request.finish()
 
     async def html(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Return the HTML text of a message as a document for the frame in its page.

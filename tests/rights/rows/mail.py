@@ -72,6 +72,7 @@ def _folders(prefix):
 PAGES = [
     sees("GET $mail(|/trash|/search?q=$word)", READ),
     sees("GET $mail/trash/1(|/html|/raw|/attachments|/attachments/1)", READ),
+    sees("GET $mail/trash/1?view=print", READ),
     does("POST $mail/inbox/(view|1/save|1/event)", READ),
     changes("POST $mail/inbox/1/images show=1", EDIT),
     changes('POST $mail/change {"action": "starred", "messages": [["inbox", 1]]}', EDIT),
