@@ -5,7 +5,7 @@ import { mailUrl } from "./mail-place.js";
 import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
 import { pickFiles } from "./file-picker.js";
 import { RequestFailed, csrf, repeating, sendWatched } from "./http.js";
-import { connectText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
+import { connectText, focusText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
 import "./people-field.js";
 import { sizeText } from "./sizes.js";
 
@@ -27,6 +27,9 @@ const input = document.getElementById("files");
 const attachButton = document.getElementById("attach");
 const list = document.getElementById("attachments");
 const template = document.getElementById("attachment").content;
+
+// Below a conversation, this page is in a frame of mail-reply.js.
+const tellPage = (name, detail) => frameElement?.dispatchEvent(new CustomEvent(name, { detail }));
 
 const files = new Map(); // files that are not stored yet, by their items in the list
 let firstChange = 0; // time of the first change that is not saved, or 0
@@ -87,6 +90,7 @@ function changed() {
     url.searchParams.set("saved", form.elements.token.value);
     history.replaceState(null, "", url);
   }
+  tellPage("compose-changed");
   firstChange ||= Date.now();
   const delay = DELAY_MS + (attachedBytes() / 1e6) * DELAY_MS_PER_MB;
   const latest = firstChange + Math.max(delay, MAX_DELAY_MS);
@@ -161,7 +165,9 @@ async function saveChanges() {
       progress.hidden = true;
     }
     // A reload continues with the draft.
-    history.replaceState(null, "", isStored ? `${mailUrl}/compose?draft=${form.elements.token.value}` : `${mailUrl}/compose`);
+    if (!frameElement) {
+      history.replaceState(null, "", isStored ? `${mailUrl}/compose?draft=${form.elements.token.value}` : `${mailUrl}/compose`);
+    }
   }
   forgetUnsaved();
 }
@@ -189,10 +195,10 @@ connectText(changed, attach, show);
 document.addEventListener("click", async (event) => {
   const link = event.target.closest("a[href]");
   const opensHere = link && !link.target && !event.defaultPrevented && !(event.ctrlKey || event.metaKey || event.shiftKey);
-  if (opensHere && !isFinished && (firstChange || saving)) {
+  if (opensHere && !isFinished && (firstChange || saving || frameElement)) {
     event.preventDefault();
     await autosave();
-    location.assign(link.href);
+    top.location.assign(link.href);
   }
 });
 document.addEventListener("visibilitychange", () => {
@@ -337,6 +343,8 @@ form.addEventListener("keydown", (event) => {
     form.requestSubmit(send);
   } else if (event.key === "Enter" && event.target.matches(".field input")) {
     event.preventDefault();
+  } else if (event.key === "Escape" && !event.defaultPrevented && !event.target.closest("dialog, :popover-open")) {
+    tellPage("compose-left");
   }
 });
 
@@ -361,10 +369,14 @@ form.addEventListener("submit", async (event) => {
       firstChange ||= Date.now();
       await repeating(save);
     }
-    const data = new FormData(form);
-    const { location: next } = await repeating(() => post(`${mailUrl}/${isDiscarded ? "discard" : "send"}`, data));
+    const data = new FormData(form, event.submitter);
+    const { location: next } = await repeating(() => post(event.submitter?.getAttribute("formaction") ?? `${mailUrl}/send`, data));
     forgetUnsaved();
-    location.replace(next);
+    if (frameElement) {
+      tellPage("compose-done", { next, notice: event.submitter?.dataset.noticeText });
+    } else {
+      location.replace(next);
+    }
   } catch (error) {
     isFinished = false;
     send.disabled = false;
@@ -380,6 +392,7 @@ form.addEventListener("submit", async (event) => {
     } else {
       show(error.status ? error.message : "The server cannot be reached. Try again: the message will not be sent twice.");
     }
+    tellPage("compose-failed");
     if (firstChange) {
       schedule(retryMs);
     }
@@ -394,3 +407,9 @@ for (const file of restored?.cloud ?? []) {
 if (restored || [...fields, form.elements.text].some((field) => field.value !== field.defaultValue)) {
   changed();
 }
+
+tellPage("compose-ready", {
+  focus: () => (recipients[0].value ? focusText() : form.elements.to.focus()),
+  isSettled: () => !firstChange && !saving && !isFinished,
+  save: autosave,
+});

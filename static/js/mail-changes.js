@@ -1,113 +1,30 @@
-// Moves, marks and deletes messages without leaving the list: those that are selected, everything that matches, or the one
-// next to the list. Without scripts, the same forms load the list again.
+// Moves, marks and deletes messages. The page shows the result at once, and takes it back if the server does not agree.
+// Without scripts, the same forms load the list again.
 
 import { requestOnce } from "./http.js";
-import { checkboxOf, currentRow, keyOf, linkOf, refresh, rows } from "./mail-list.js";
+import { choiceOfOpenMessage, choiceOfRows, currentChoice, inTurn } from "./mail-choice.js";
+import {
+  currentRow, focusRow, focusedRow, folderLink, holdList, isListBusy, listUrl, pathOf, rows, selectedRows, setListBusy, successorOf,
+} from "./mail-list.js";
+import { closeMessage, openRow } from "./mail-navigation.js";
 import { mailUrl, messageAt } from "./mail-place.js";
-import { isPaneShown, leaveMessage } from "./reading-pane.js";
+import { clearSelection } from "./mail-selection.js";
+import { act, hideNotice, showNotice } from "./notice.js";
+import { isMessageShown, openPath } from "./reading-pane.js";
 
 const NOTICE_MS = 15_000;
 const RETRY_MS = 1_000;
 const MAX_RETRIES = 30;
 
 const notices = document.getElementById("notices");
-let hideTimer = 0;
-let everything = null; // all messages of the folder or search, as the server expects them
 
-const selectedRows = () => rows().filter((row) => checkboxOf(row).checked);
-
-// Select everything
-
-function showSelection() {
-  const all = document.getElementById("select-all");
-  if (!all) {
-    return;
-  }
-  const count = selectedRows().length;
-  all.checked = count > 0 && count === rows().length;
-  all.indeterminate = count > 0 && !all.checked;
-  const label = all.nextElementSibling;
-  label.textContent = count || "Select all";
-  label.toggleAttribute("data-count", count > 0);
-  const offer = document.getElementById("select-everything");
-  if (offer) {
-    offer.hidden = !all.checked && !everything;
-    offer.querySelector("[data-page]").hidden = Boolean(everything);
-    offer.querySelector("[data-everything]").hidden = !everything;
-  }
-}
-
-function select(isSelected) {
-  for (const row of rows()) {
-    checkboxOf(row).checked = isSelected;
-  }
-}
-
-// With the shift key, a click also changes all messages since the last one.
-let lastClicked = "";
-document.addEventListener("click", ({ target, shiftKey }) => {
-  const row = target.closest("#list .message-row");
-  if (row && target === checkboxOf(row)) {
-    const all = rows();
-    const ends = [all.findIndex((each) => keyOf(each) === lastClicked), all.indexOf(row)].sort((a, b) => a - b);
-    if (shiftKey && ends[0] >= 0) {
-      for (const each of all.slice(ends[0], ends[1] + 1)) {
-        checkboxOf(each).checked = target.checked;
-      }
-    }
-    lastClicked = keyOf(row);
-  }
-});
-
-document.addEventListener("change", ({ target }) => {
-  if (target.closest("#list") && target.type === "checkbox") {
-    everything = null;
-    if (target.id === "select-all") {
-      select(target.checked);
-    }
-    showSelection();
-  }
-});
-
-document.addEventListener("click", ({ target }) => {
-  const offer = target.closest("#select-everything");
-  if (offer && target.matches("button")) {
-    everything = everything ? null : JSON.parse(offer.dataset.selection);
-    select(Boolean(everything));
-    showSelection();
-  }
-});
-
-document.addEventListener("mail-list", () => {
-  if (everything) {
-    select(true);
-  }
-  showSelection();
-});
-showSelection();
-
-// Changes
-
-function showNotice(element) {
-  notices.replaceChildren(element);
-  clearTimeout(hideTimer);
-  if (!element.querySelector("progress")) {
-    hideTimer = setTimeout(() => element.remove(), NOTICE_MS);
-  }
-}
-
-function showProblem(text) {
-  const problem = document.createElement("p");
-  problem.className = "problem";
-  problem.textContent = text;
-  showNotice(problem);
-}
+// Requests
 
 /** Send a change and return the server's notice. If a server fails, another one continues. */
 async function send(change) {
   for (let retries = 0; ; retries += 1) {
     try {
-      const response = await requestOnce(`${mailUrl}/change`, { method: "POST", json: change, isRepeatable: true });
+      const response = await requestOnce(`${mailUrl}/change`, { method: "POST", json: change, isRepeatable: true, keepalive: true });
       return new DOMParser().parseFromString(await response.text(), "text/html").body.firstElementChild;
     } catch (error) {
       if (!error.retryable || retries === MAX_RETRIES) {
@@ -118,81 +35,205 @@ async function send(change) {
   }
 }
 
-/** Run a change to its end. The server tells after each second how far it is. */
+/** Run a change to its end, and return the last notice. The server tells after each second how far it is. */
 async function run(change) {
-  try {
-    let notice;
-    do {
-      notice = await send(change);
-      change = JSON.parse(notice.dataset.next);
-      showNotice(notice);
-    } while (notice.querySelector("progress"));
-  } catch (error) {
-    showProblem(error.message);
+  for (let hasProgress = false; ; hasProgress = true) {
+    const notice = await send(change);
+    const progress = notice.querySelector("progress");
+    change = JSON.parse(notice.dataset.next);
+    if (!progress) {
+      if (hasProgress) {
+        hideNotice();
+      }
+      return { text: notice.firstChild.textContent.trim(), opposite: change };
+    }
+    showNotice(notice.firstElementChild.textContent);
+    notices.firstElementChild.after(progress);
   }
-  refresh();
 }
 
-notices?.addEventListener("click", ({ target }) => {
-  const notice = target.closest("[data-next]");
-  if (notice && target.matches("button")) {
-    target.disabled = true;
-    run(JSON.parse(notice.dataset.next));
+/** Resolves when the server has answered all actions, also one that is just being applied. */
+const allAnswered = () => Promise.resolve().then(() => act({ apply() {}, revert() {}, send() {} }));
+
+/** Like `act`. The list is loaded again only when the server has all that it shows. */
+function actOnList({ apply, revert, ...others }) {
+  const held = (change) => () => {
+    holdList(allAnswered());
+    change();
+  };
+  return act({ apply: held(apply), revert: held(revert), ...others });
+}
+
+let hideTimer = 0;
+new MutationObserver(() => {
+  clearTimeout(hideTimer);
+  if (notices.hasChildNodes() && !notices.querySelector("progress")) {
+    hideTimer = setTimeout(hideNotice, NOTICE_MS);
+  }
+}).observe(notices, { childList: true });
+
+// Removing rows
+
+// A message that is moved back gets a new UID. When the list has it, the user returns to it, unless they have gone elsewhere.
+let returning = null;
+
+document.addEventListener("mail-list", () => {
+  if (returning && !isListBusy()) {
+    const { id, thread, wasOpen, url } = returning;
+    const row = url === location.href && rows().find((each) => each.dataset.id === id || each.dataset.thread === thread);
+    returning = null;
+    if (row && wasOpen) {
+      openRow(row);
+    } else if (row && !openPath()) {
+      focusRow(row);
+    }
   }
 });
 
-/**
- * Remove messages from the list. If one of them is shown next to it, close it and move the focus to the next row. The next
- * message is not opened, because that would mark it as read. `areWhole`: their conversations are removed with them.
- */
-function removeMessages(paths, areWhole = true) {
-  const all = rows();
-  const current = currentRow();
-  const hasOpenMessage = paths.includes(location.pathname);
-  const isRemoved = (row) => areWhole && (paths.includes(linkOf(row).pathname) || (row === current && hasOpenMessage));
-  if (isPaneShown() && (hasOpenMessage || (current && isRemoved(current)))) {
-    const index = all.indexOf(current);
-    const next = [...all.slice(index + 1), ...all.slice(0, Math.max(index, 0)).reverse()].find((row) => !isRemoved(row));
-    leaveMessage();
-    if (next && index >= 0) {
-      linkOf(next).focus({ preventScroll: true });
+/** Return `apply` and `revert` for taking the rows of a choice out of the list. The user goes on with the next row. */
+function removalOf({ paths, rows: removed }) {
+  const list = listUrl();
+  const wasOpen = paths.includes(openPath()) || removed.includes(currentRow());
+  const gaps = removed.map(() => document.createComment("")); // They keep the places of the rows.
+  const first = wasOpen ? currentRow() : removed[0];
+  function apply() {
+    const isOpen = paths.includes(openPath()) || removed.includes(currentRow());
+    const losesFocus = removed.includes(focusedRow()) || document.activeElement.closest("#list .head, #delete-forever") || document.activeElement === document.body;
+    const next = successorOf(isOpen ? currentRow() : focusedRow() ?? removed[0], removed);
+    const keepsRow = isOpen && !removed.includes(currentRow());
+    returning = null;
+    removed.forEach((row, index) => row.replaceWith(gaps[index]));
+    if (isOpen) {
+      openRow(keepsRow ? null : next, { replace: true });
+    } else if (losesFocus) {
+      focusRow(next);
     }
   }
-  for (const row of all.filter(isRemoved)) {
-    row.remove();
+  function revert() {
+    removed.forEach((row, index) => gaps[index].replaceWith(row));
+    if (list !== listUrl()) {
+      return;
+    }
+    setListBusy();
+    returning = first && { id: first.dataset.id, thread: first.dataset.thread ?? "", wasOpen, url: location.href };
   }
+  return { apply, revert };
 }
+
+const fieldsOf = ({ paths, conversations }) => ({ messages: paths.map(messageAt), conversations });
+
+export const hasChoice = () => currentChoice() !== null;
 
 /**
- * Change messages, for example {action: "move", target: "archive"}. `paths` are their addresses. If `form` has the field
- * `conversations`, they stand for their conversations.
+ * Take the chosen messages out of the list, as `act` does. `send({ messages, conversations })` gets the fields of a BulkChange,
+ * and `text(count)` returns the notice.
  */
-export function changeMessages(action, paths, form = document.getElementById("list")) {
-  const field = form?.elements.conversations;
-  if (action.action === "move" || action.action === "delete") {
-    removeMessages(paths, Boolean(form));
-  }
-  return run({ ...action, messages: paths.map(messageAt), conversations: field && Number(field.value) });
+export function removeChosen({ text, send: sendRemoval, undo }) {
+  inTurn(() => {
+    const choice = currentChoice();
+    if (choice) {
+      clearSelection();
+      actOnList({ ...removalOf(choice), text: text(choice.paths.length), send: () => sendRemoval(fieldsOf(choice)), undo });
+    }
+  });
 }
 
-export const selectedPaths = () => selectedRows().map((row) => linkOf(row).pathname);
+// Marking rows
 
-/** Change the selected messages, or everything that matches. */
-export function changeSelection(action) {
-  if (!everything) {
-    const paths = selectedPaths();
-    select(false);
-    showSelection();
-    return changeMessages(action, paths);
+const isStarred = (button) => button.getAttribute("aria-pressed") === "true";
+
+// The page of a message can be older than a star that it got while it was loading.
+let earlyStar = null;
+document.addEventListener("mail-message", () => {
+  if (earlyStar?.path === openPath()) {
+    document.querySelector("#changes .star")?.setAttribute("aria-pressed", earlyStar.isSet);
   }
-  const change = { ...action, ...everything };
-  if (action.action === "move" || action.action === "delete") {
-    removeMessages(rows().map((row) => linkOf(row).pathname));
+  earlyStar = null;
+});
+
+/** Return `apply` and `revert` for showing a mark, such as "unread". */
+function markingOf({ paths, rows: marked }, mark) {
+  const isSet = mark === "unread" || mark === "starred";
+  if (mark === "read" || mark === "unread") {
+    const changed = marked.filter((row) => row.classList.contains("unread") !== isSet);
+    const show = (value) => changed.forEach((row) => row.classList.toggle("unread", value));
+    function apply() {
+      show(isSet);
+      if (isSet && paths.includes(openPath())) {
+        closeMessage();
+      }
+    }
+    return { apply, revert: () => show(!isSet) };
   }
-  everything = null;
-  select(false);
-  showSelection();
-  return run(change);
+  const ofMessage = paths.includes(openPath()) ? [...document.querySelectorAll("#changes .star")] : [];
+  const changed = [...marked.map((row) => row.querySelector(".star")), ...ofMessage].filter((star) => isStarred(star) !== isSet);
+  function show(value) {
+    changed.forEach((star) => star.setAttribute("aria-pressed", value));
+    earlyStar = paths.includes(openPath()) && !isMessageShown() ? { path: openPath(), isSet: value } : earlyStar;
+  }
+  return { apply: () => show(isSet), revert: () => show(!isSet) };
+}
+
+/** Add or remove the star of a row, or without one that of the open message. */
+export function toggleStar(row) {
+  const button = row?.querySelector(".star") ?? document.querySelector("#changes .star");
+  if (!button || document.querySelector("main.read-only")) {
+    return;
+  }
+  const choice = row ? choiceOfRows([row]) : { paths: [openPath()], rows: rows().filter((each) => pathOf(each) === openPath()) };
+  const action = isStarred(button) ? "unstarred" : "starred";
+  actOnList({ ...markingOf(choice, action), send: () => run({ action, ...fieldsOf(choice) }) });
+}
+
+// Changes
+
+/** Return the name of the folder to which messages are moved. `target` is OWNER/FOLDER in another mailbox. */
+function nameOf(target) {
+  if (!target.includes("/")) {
+    return folderLink(target === "inbox" ? mailUrl : `${mailUrl}/${target}`)?.querySelector("span").textContent ?? target;
+  }
+  const option = document.querySelector(`[name="other"] option[value="${CSS.escape(target)}"]`);
+  return `${option?.textContent ?? "Inbox"} of ${target.split("/")[0]}`;
+}
+
+/** Return the notice of a change, in the words of changed.html. */
+function describe({ action, target }, { paths, rows: changed, conversations }) {
+  const noun = conversations !== undefined && changed.some((row) => row.querySelector(".counted")) ? "conversation" : "message";
+  const messages = `${paths.length} ${noun}${paths.length === 1 ? "" : "s"}`;
+  const texts = { delete: `${messages} deleted.`, read: `${messages} marked as read.`, unread: `${messages} marked as unread.`, starred: `${messages} starred.` };
+  return action === "move" ? `${messages} moved to ${nameOf(target)}.` : texts[action];
+}
+
+const effectOf = ({ action }, choice) => (action === "move" || action === "delete" ? removalOf(choice) : markingOf(choice, action));
+
+/** Change everything that matches. Only the server knows how many messages that are. */
+async function changeEverything(action, fields) {
+  const effect = effectOf(action, choiceOfRows(rows()));
+  let result;
+  async function undo() {
+    showNotice((await run(result.opposite)).text);
+  }
+  if (await actOnList({ ...effect, send: async () => { result = await run({ ...action, ...fields }); } })) {
+    showNotice(result.text, action.action === "delete" ? null : () => actOnList({ apply: effect.revert, revert: effect.apply, send: undo }));
+  }
+}
+
+/** Change the messages of a choice. `action` is for example {action: "move", target: "archive"}. */
+export function changeMessages(action, choice) {
+  const everything = choice.isSelection && clearSelection();
+  if (everything) {
+    changeEverything(action, everything);
+    return;
+  }
+  async function sendChange() {
+    const result = await run({ ...action, ...fieldsOf(choice) });
+    if (action.action === "move" && !result.opposite.total) {
+      throw new Error("These messages cannot be moved to that folder.");
+    }
+    return result;
+  }
+  const undo = action.action === "delete" ? null : ({ opposite }) => run(opposite);
+  actOnList({ ...effectOf(action, choice), text: describe(action, choice), send: sendChange, undo });
 }
 
 /** Ask before messages are deleted forever. */
@@ -204,43 +245,62 @@ async function confirmDeletion() {
   return dialog.returnValue === "delete";
 }
 
-/** Return the action of a button in a form, or null if it is another button. */
-function actionOf(form, { name, value }) {
+/** Return the action of a button, or null if it is another button. */
+function actionOf({ name, value }) {
   if (name === "as") {
     return { action: value };
   }
   if (name === "delete") {
     return { action: "delete" };
   }
-  const target = name === "to" ? value : form.elements.other?.value;
-  return target ? { action: "move", target } : null;
+  return name === "to" ? { action: "move", target: value } : null;
 }
 
-document.addEventListener("submit", async (event) => {
-  const form = event.target;
-  const isList = form.id === "list";
-  const action = event.submitter && actionOf(form, event.submitter);
-  if (!action || !(isList || (["changes", "single"].includes(form.id) && isPaneShown()))) {
-    return;
+/** Do what a button of `choice.form` does. */
+export async function pressButton(button, choice) {
+  const action = actionOf(button);
+  if (action.action !== "delete" || (await confirmDeletion())) {
+    changeMessages(action, choice);
   }
-  event.preventDefault();
+}
+
+export const choiceOfSelection = () => ({ ...choiceOfRows(selectedRows()), isSelection: true });
+
+async function changeByForm(form, action, button) {
   if (action.action === "delete" && !(await confirmDeletion())) {
     return;
   }
-  if (event.submitter.id === "empty") {
-    everything = JSON.parse(event.submitter.dataset.selection);
-  }
-  if (isList) {
-    changeSelection(action);
+  if (button?.id === "empty") {
+    clearSelection();
+    changeEverything(action, JSON.parse(button.dataset.selection));
+  } else if (form.id === "list") {
+    inTurn(() => selectedRows().length && changeMessages(action, choiceOfSelection()));
   } else {
-    changeMessages(action, [location.pathname], form.id === "single" ? null : form);
+    inTurn(() => openPath() && changeMessages(action, choiceOfOpenMessage(form.id === "single")));
+  }
+}
+
+document.addEventListener("submit", (event) => {
+  const { target: form, submitter } = event;
+  const action = ["list", "changes", "single"].includes(form.id) && submitter && actionOf(submitter);
+  if (action) {
+    event.preventDefault();
+    changeByForm(form, action, submitter);
+  }
+});
+
+document.addEventListener("click", (event) => {
+  const button = event.target.closest("button.star");
+  if (button) {
+    event.preventDefault();
+    toggleStar(button.closest(".message-row"));
   }
 });
 
 // "Move to" needs no further button.
 document.addEventListener("change", ({ target }) => {
   if (target.name === "other" && target.value) {
-    target.form.requestSubmit(target.form.querySelector(".unscripted"));
+    changeByForm(target.form, { action: "move", target: target.value });
     target.value = "";
   }
 });

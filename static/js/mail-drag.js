@@ -1,7 +1,8 @@
 // Messages can be dragged from the list to a folder. If the dragged message is selected, all selected ones are moved.
 
-import { checkboxOf, linkOf } from "./mail-list.js";
-import { changeMessages, changeSelection, selectedPaths } from "./mail-changes.js";
+import { changeMessages, choiceOfSelection } from "./mail-changes.js";
+import { choiceOfRows } from "./mail-choice.js";
+import { checkboxOf, selectedRows } from "./mail-list.js";
 
 // Sent messages and drafts cannot be moved to other folders, and no other messages to theirs.
 const OWN = ["sent", "drafts"];
@@ -27,7 +28,7 @@ document.addEventListener("dragstart", (event) => {
     return;
   }
   dragged = row;
-  const count = checkboxOf(row).checked ? selectedPaths().length : 1;
+  const count = checkboxOf(row).checked ? selectedRows().length : 1;
   const noun = row.dataset.thread ? "conversation" : "message";
   label.textContent = count === 1 ? `Move ${noun}` : `Move ${count} ${noun}s`;
   event.dataTransfer.effectAllowed = "all";
@@ -57,10 +58,6 @@ folders?.addEventListener("drop", (event) => {
   }
   event.preventDefault();
   const action = { action: "move", target: link.dataset.target };
-  if (checkboxOf(dragged).checked) {
-    changeSelection(action);
-  } else {
-    changeMessages(action, [linkOf(dragged).pathname]);
-  }
+  changeMessages(action, checkboxOf(dragged).checked ? choiceOfSelection() : choiceOfRows([dragged]));
   dragged = null;
 });

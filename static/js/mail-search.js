@@ -1,9 +1,23 @@
 // Shows the results of a mail search while the user types.
 
-import { showList } from "./mail-list.js";
+import { chooseList, listUrl, plainListUrl } from "./mail-list.js";
+import { navigation } from "./mail-navigation.js";
+import { loadPage } from "./navigation.js";
 import { whileTyping } from "./search.js";
 
-whileTyping(async (signal, url) => {
-  await showList(url, { signal });
-  history.replaceState(null, "", url);
+const field = document.querySelector('[role="search"] [name="q"]');
+const queryOfList = () => new URL(listUrl(), location.href).searchParams.get("q");
+
+whileTyping(async (signal, address) => {
+  const url = plainListUrl(new URL(address, location.href));
+  const page = await loadPage(url, { signal });
+  const replace = queryOfList() !== null || location.pathname.endsWith("/search");
+  chooseList(url, page);
+  navigation.go(url, { replace });
+});
+
+document.addEventListener("mail-choice", () => {
+  if (document.activeElement !== field) {
+    field.value = queryOfList() ?? "";
+  }
 });

@@ -1,80 +1,118 @@
 // Keyboard shortcuts of the mail pages, the same as in other webmail. "?" lists them.
 
-import { checkboxOf, linkOf, rows } from "./mail-list.js";
-import { closeMessage, isPaneShown, openNext } from "./reading-pane.js";
+import { pressButton, toggleStar } from "./mail-changes.js";
+import { currentChoice, inTurn, isChoiceKnown } from "./mail-choice.js";
+import { checkboxOf, currentRow, cursorRow, focusedRow, isListBusy, linkOf, pathOf, rows } from "./mail-list.js";
+import { closeMessage, openRow } from "./mail-navigation.js";
+import { printConversation } from "./mail-printing.js";
+import { openReply } from "./mail-reply.js";
+import { isTyping } from "./navigation.js";
+import { isMessageShown, isPaneShown, openPath } from "./reading-pane.js";
 
 const help = document.getElementById("shortcuts");
 
-const focusedRow = () => document.activeElement?.closest(".message-row");
-const hasMessageInPane = () => isPaneShown() && document.getElementById("message");
-
-/** Go to another message. If one is shown next to the list, show that one instead. */
+/** Go to another row. If a message is open, open the one of that row. */
 function go(step) {
-  if (hasMessageInPane()) {
-    openNext(step);
-    return;
-  }
   const all = rows();
-  const index = all.indexOf(focusedRow());
-  const next = index < 0 ? all[0] : all[index + step];
-  if (next) {
+  const index = all.indexOf(openPath() ? currentRow() : focusedRow());
+  const next = index < 0 ? cursorRow() ?? all[0] : all[index + step];
+  if (next && openPath()) {
+    openRow(next);
+  } else if (next) {
     linkOf(next).focus();
   }
 }
 
-/** Return the form for the selected messages, for the open one, or for the focused row, which is then selected. */
-function formOfChanges() {
-  const list = document.getElementById("list");
-  const changes = document.getElementById("changes");
-  if (rows().some((row) => checkboxOf(row).checked)) {
-    return list;
+function press(selector) {
+  const choice = currentChoice();
+  const button = choice?.form?.querySelector(selector);
+  if (button) {
+    pressButton(button, choice);
   }
-  if (changes || !focusedRow()) {
-    return changes;
-  }
-  checkboxOf(focusedRow()).click();
-  return list;
 }
 
-const click = (selector) => formOfChanges()?.querySelector(selector)?.click();
-const open = (selector) => document.querySelector(selector)?.click();
+function select() {
+  const row = focusedRow() ?? (isPaneShown() ? currentRow() : null);
+  if (row) {
+    checkboxOf(row).click();
+  }
+}
+
+function star() {
+  const row = openPath() ? !isMessageShown() && currentRow() : focusedRow();
+  if (row || openPath()) {
+    toggleStar(row || null);
+  }
+}
 
 function chooseFolder() {
-  const select = formOfChanges()?.querySelector('[name="other"]');
-  select?.focus();
-  select?.showPicker?.();
-}
-
-function goBack() {
-  if (hasMessageInPane()) {
-    closeMessage();
-  } else {
-    open('.mail-folders a[aria-current="page"]');
+  const choice = currentChoice();
+  const menu = choice?.form?.querySelector('[name="other"]');
+  if (menu && choice.form.id === "list" && !choice.isSelection) {
+    checkboxOf(choice.rows[0]).click();
+  }
+  menu?.focus();
+  if (navigator.userActivation?.isActive) {
+    menu?.showPicker?.();
   }
 }
 
-const actions = {
-  j: () => go(1),
-  k: () => go(-1),
-  x: () => focusedRow() && checkboxOf(focusedRow()).click(),
-  s: () => ((!hasMessageInPane() && focusedRow()) || document.getElementById("changes"))?.querySelector(".star").click(),
-  e: () => click('button[value="archive"]'),
-  "#": () => click('button[value="trash"], button[name="delete"]'),
-  "!": () => click('button[value="junk"]'),
-  v: chooseFolder,
-  U: () => click('button[value="unread"]'),
-  c: () => open(".mail-folders .compose"),
-  r: () => open('#message a[href$="/reply"]'),
-  f: () => open('#message a[href$="/forward"]'),
-  u: goBack,
-  "?": () => help.showModal(),
-};
-
-document.addEventListener("keydown", (event) => {
-  const isTyping = event.target.closest?.("input:not([type='checkbox']), textarea, select, dialog[open]");
-  if (isTyping || event.ctrlKey || event.metaKey || event.altKey || !(event.key in actions)) {
+/** Answer the open message, or that of the row with the focus. */
+function answer(how) {
+  if (document.querySelector("main.read-only")) {
     return;
   }
-  event.preventDefault();
-  actions[event.key]();
+  if (!openPath() && focusedRow()) {
+    const path = pathOf(focusedRow());
+    openRow(focusedRow());
+    if (openPath() !== path) {
+      return; // It is a draft.
+    }
+  }
+  if (openPath()) {
+    openReply(`${openPath()}/${how}`);
+  }
+}
+
+const always = () => true;
+const isListed = () => !isListBusy();
+const isLoaded = () => isChoiceKnown() && (!openPath() || isMessageShown());
+const hasMessage = () => Boolean(openPath()) || isListed();
+const isPositionKnown = () => isListed() && (!openPath() || Boolean(currentRow()) || isMessageShown());
+
+// What a key does, and what it has to wait for. By default, that is the choice.
+const shortcuts = new Map(Object.entries({
+  j: [() => go(1), isPositionKnown],
+  k: [() => go(-1), isPositionKnown],
+  x: [select],
+  s: [star],
+  e: [() => press('button[value="archive"]')],
+  "#": [() => press('button[value="trash"], button[name="delete"]:not(#empty)')],
+  "!": [() => press('button[value="junk"]')],
+  v: [chooseFolder, isLoaded],
+  U: [() => press('button[value="unread"]')],
+  c: [() => document.querySelector(".mail-folders .compose").click(), always],
+  r: [() => answer("reply"), hasMessage],
+  a: [() => answer("reply-all"), hasMessage],
+  f: [() => answer("forward"), hasMessage],
+  p: [printConversation, isLoaded],
+  u: [() => openPath() && closeMessage(), always],
+  "?": [() => help.showModal(), always],
+}));
+
+/** Let a key call `action` when the choice is known, and list it under `label`. */
+export function addShortcut(key, label, action) {
+  shortcuts.set(key, [action]);
+  const list = help.querySelector("dl");
+  const [term, description] = [...list.children].slice(0, 2).map((each) => each.cloneNode(true));
+  term.firstElementChild.textContent = key;
+  description.textContent = label;
+  list.append(term, description);
+}
+
+document.addEventListener("keydown", (event) => {
+  if (shortcuts.has(event.key) && !isTyping(event) && !event.ctrlKey && !event.metaKey && !event.altKey) {
+    event.preventDefault();
+    inTurn(...shortcuts.get(event.key));
+  }
 });

@@ -1,65 +1,24 @@
-// The pages with messages: keeps the list up to date, marks opened messages as read, and changes stars.
+// The pages with messages: loads their scripts, and keeps the list up to date.
 
 import { subscribe } from "./events.js";
-import { request } from "./http.js";
 import { refresh } from "./mail-list.js";
 import "./mail-changes.js";
 import "./mail-drag.js";
 import { mailUrl } from "./mail-place.js";
+import "./mail-printing.js";
 import "./mail-shortcuts.js";
-import { markRead } from "./reading-pane.js";
 
 // The tabs of a browser share a limited number of topics.
 const MAX_FOLLOWED_GROUPS = 8;
 const CONTINUE_MS = 2000;
 
-const message = document.getElementById("message");
-
-markRead(message);
-
-document.addEventListener("toggle", ({ target }) => {
-  if (target.matches(".thread details")) {
-    markRead(target);
-  }
-}, { capture: true }); // This event does not bubble.
-
 // Menus close like those of the system.
 document.addEventListener("click", ({ target }) => {
   for (const menu of document.querySelectorAll(".dropdown[open]")) {
-    menu.open = menu.contains(target) && !target.closest("a");
+    menu.open = menu.contains(target) && !target.closest(".menu :is(a, button)");
   }
 });
 
-/** Add or remove a star without loading the page again. */
-async function toggleStar(button) {
-  const isStarred = button.getAttribute("aria-pressed") === "true";
-  const isInList = button.form.id === "list";
-  const body = new URLSearchParams(
-    isInList ? { [button.name]: button.value } : { uid: button.form.elements.uid.value, as: button.value },
-  );
-  if (isInList && button.form.elements.conversations) {
-    body.set("conversations", button.form.elements.conversations.value);
-  }
-  await request(isInList ? button.formAction : button.form.action, { method: "POST", body, isRepeatable: true });
-  button.setAttribute("aria-pressed", String(!isStarred));
-  if (isInList) {
-    button.name = isStarred ? "star" : "unstar";
-  } else {
-    button.value = isStarred ? "starred" : "unstarred";
-  }
-}
-
-document.addEventListener("click", (event) => {
-  const button = event.target.closest("button.star");
-  if (button) {
-    event.preventDefault();
-    toggleStar(button).catch(() => location.reload());
-  }
-});
-
-if (document.getElementById("mail-list") && !document.getElementById("list")) {
-  refresh(); // The page of a message has no list yet.
-}
 subscribe("mail", { onEvent: refresh });
 
 // No event tells that the index of the search, or of the conversations, has become complete.

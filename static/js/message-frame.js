@@ -2,6 +2,8 @@
 
 const MIN_ZOOM = 0.5;
 
+const connected = new WeakSet(); // documents
+
 function fit(frame) {
   const { body, documentElement: root, URL: url } = frame.contentDocument ?? {};
   if (!root || url === "about:blank" || !frame.clientWidth) {
@@ -22,6 +24,17 @@ function connect(frame) {
   if (!content?.body) {
     return;
   }
+  if (connected.has(content)) {
+    fit(frame);
+    return;
+  }
+  connected.add(content);
+  // Shortcuts also work after a click into the text.
+  content.addEventListener("keydown", (event) => {
+    if (!frame.dispatchEvent(new KeyboardEvent("keydown", event))) {
+      event.preventDefault();
+    }
+  });
   fit(frame);
   content.fonts.ready.then(() => fit(frame));
   for (const event of ["load", "toggle"]) {

@@ -30,6 +30,10 @@ export function connectText(onChange, attachFiles, onProblem) {
   showProblem = onProblem;
 }
 
+export function focusText() {
+  (isPlain() ? area : editor).focus();
+}
+
 export function textLength() {
   return isPlain() ? area.value.length : editor.value().length;
 }
@@ -228,7 +232,11 @@ document.getElementById("images").remove();
 
 if (!isPlain()) {
   openEditor(document.getElementById("html").value);
-  if (document.activeElement === document.body) {
+  if (frameElement) {
+    editor.moveCursorToStart();
+  } else if (document.activeElement === document.body) {
     editor.moveCursorToStart().focus();
   }
+} else if (frameElement) {
+  area.setSelectionRange(0, 0);
 }

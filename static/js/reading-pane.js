@@ -1,157 +1,145 @@
-// Shows messages next to the list on wide screens. The address bar has the address of the message, so that reloading and
-// the browser's back button work. Elsewhere, a message has a page of its own.
+// The open message: next to the list on wide screens, and else in its place.
+// After a message is put into the page, the document gets the event "mail-message".
 
 import { request } from "./http.js";
-import { currentRow, linkOf, listUrl, loadPage, parsePage, rows, setCurrent, showTitle } from "./mail-list.js";
+import { leaveTo } from "./leaving.js";
+import { createProblem, currentRow, holdList, listUrl, pathOf, setCurrent } from "./mail-list.js";
 import { mailUrl, messageAt } from "./mail-place.js";
 import { fitFrames } from "./message-frame.js";
+import { parsePage } from "./navigation.js";
+import { act } from "./notice.js";
 
 const MAX_MARKED = 50; // by one request
+const LAST_OPENED = "last-opened-message";
 
 const isWide = matchMedia("(min-width: 72rem)"); // as in css/mail.css
 const pane = document.getElementById("reading");
-const list = document.getElementById("mail-list");
 
-let running = new AbortController();
-let shownUrl = "";
+let chosenPath = messageAt(location.pathname) ? location.pathname : "";
 
-export const isPaneShown = () => Boolean(pane && list && isWide.matches);
+/** Return the path of the message that the user has opened, or "". It may still be loading. */
+export const openPath = () => chosenPath;
+export const isMessageShown = () => Boolean(document.getElementById("message"));
+export const isPaneShown = () => isWide.matches && pane.parentElement.classList.contains("with-reading-pane");
 
-const isMessage = ({ origin, pathname }) => origin === location.origin && (messageAt(pathname)?.[0] ?? "drafts") !== "drafts";
+/** Return whether the list has the row of the open message, and the same buttons. */
+export function isListedInFolder() {
+  const row = currentRow();
+  return Boolean(row) && pathOf(row) === chosenPath && !listUrl().startsWith(`${mailUrl}/search`);
+}
 
 /** Mark the messages that an element names as read. This is a separate request, because GET must not change data. */
-export async function markRead(element) {
+export function markRead(element) {
   const { unread, folder } = element?.dataset ?? {};
   if (!unread) {
     return;
   }
   delete element.dataset.unread;
-  try {
+  const row = element.id === "message" ? currentRow() : null;
+  async function send() {
     for (const uids = unread.split(" "); uids.length;) {
-      const fields = uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]);
-      await request(`${mailUrl}/${folder}/mark`, { method: "POST", body: new URLSearchParams([...fields, ["as", "read"]]) });
+      const body = new URLSearchParams([...uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]), ["as", "read"]]);
+      await request(`${mailUrl}/${folder}/mark`, { method: "POST", body, isRepeatable: true, keepalive: true });
     }
-  } catch {
-    // It stays unread until it is opened again.
+  }
+  // If it fails, the message stays unread until it is opened again.
+  holdList(act({ apply: () => row?.classList.remove("unread"), revert() {}, send: () => send().catch(() => {}) }));
+}
+
+/** Put a conversation, or nothing, into the pane. A control that had the focus passes it to its counterpart. */
+function replaceConversation(conversation) {
+  const old = pane.querySelector(".conversation");
+  const focused = old?.contains(document.activeElement) && document.activeElement;
+  old?.remove();
+  if (!conversation) {
+    return;
+  }
+  pane.prepend(conversation);
+  conversation.querySelector(".back").href = listUrl();
+  if (focused) {
+    const isSame = (each) => each.name && each.name === focused.name && each.value === focused.value;
+    ([...conversation.querySelectorAll("button, select")].find(isSame) ?? pane).focus({ preventScroll: true });
   }
 }
 
-function show(page) {
-  shownUrl = location.href;
-  pane.replaceChildren(...page.getElementById("reading").childNodes);
-  pane.scrollTop = 0;
-  setCurrent(location.pathname);
+/** Take the present message away, and show what the list knows about the one at `path`. "" closes the message. */
+export function chooseMessage(path) {
+  if (path === chosenPath) {
+    return;
+  }
+  // The buttons stay under the pointer. They act on the chosen message, see mail-choice.js.
+  const tools = messageAt(path)?.[0] === messageAt(chosenPath)?.[0] && document.getElementById("changes")?.cloneNode(true);
+  const loading = path && document.getElementById("loading-message").content.firstElementChild.cloneNode(true);
+  chosenPath = path;
+  localStorage.removeItem(LAST_OPENED);
+  if (tools) {
+    loading.querySelector(".tools").replaceWith(tools);
+  }
+  replaceConversation(loading);
+  setCurrent(path);
+  const row = path && currentRow();
+  if (row) {
+    loading.querySelector(".title").textContent = row.querySelector(".subject").lastChild.textContent;
+    loading.querySelector(".star")?.setAttribute("aria-pressed", row.querySelector(".star").getAttribute("aria-pressed"));
+  }
+}
+
+/** Show the chosen message from its page. */
+export function showMessage(page) {
+  replaceConversation(document.adoptNode(page.querySelector(".conversation")));
+  setCurrent(chosenPath);
   document.title = page.title;
   fitFrames(pane);
+  localStorage.setItem(LAST_OPENED, chosenPath);
   markRead(document.getElementById("message"));
+  document.dispatchEvent(new Event("mail-message"));
 }
 
-/** Return an error message for the pane. */
-function createProblem(text) {
-  const problem = document.createElement("p");
-  problem.className = "problem";
-  problem.setAttribute("role", "alert");
-  problem.textContent = text;
-  return problem;
-}
-
-/** Show a message next to the list. `isNew`: add it to the browser's history. */
-async function openMessage(url, isNew = true) {
-  running.abort();
-  running = new AbortController();
-  setCurrent(new URL(url, location.href).pathname);
-  currentRow()?.scrollIntoView({ block: "nearest" });
-  try {
-    const page = await loadPage(url, { signal: running.signal });
-    if (!page.getElementById("message")) {
-      leaveMessage(); // It was moved or deleted, and the server responded with the list.
-      return;
-    }
-    if (isNew) {
-      history.pushState({ list: listUrl() }, "", url);
-    }
-    show(page);
-  } catch (error) {
-    if (error.name !== "AbortError") {
-      pane.replaceChildren(createProblem(error.message));
-    }
-  }
-}
-
-function showOnlyList() {
-  running.abort();
-  shownUrl = location.href;
-  pane.replaceChildren();
-  setCurrent("");
-  showTitle();
-}
-
-/** Show only the list. The back button returns to the message. */
-export function closeMessage() {
-  history.pushState({ list: listUrl() }, "", listUrl());
-  showOnlyList();
-}
-
-/** Show only the list, because the message is no longer in its folder. The back button does not return to it. */
-export function leaveMessage() {
-  history.replaceState({ list: listUrl() }, "", listUrl());
-  showOnlyList();
-}
-
-/** Open the message `step` rows below the current one. Return whether there is one. */
-export function openNext(step) {
-  const all = rows();
-  const index = all.indexOf(currentRow());
-  const next = index < 0 ? all[0] : all[index + step];
-  if (next) {
-    linkOf(next).focus({ preventScroll: true });
-    openMessage(linkOf(next).href);
-  }
-  return Boolean(next);
+/** Show why the chosen message cannot be loaded. */
+export function showFailure(error) {
+  const conversation = pane.querySelector(".conversation");
+  conversation.removeAttribute("aria-busy");
+  conversation.querySelector(":scope > .problem")?.remove();
+  conversation.querySelector(".tools").after(createProblem(error.message));
 }
 
 /** Post a form of the message, for example to show its images, and show the result. */
 async function submit(form, submitter) {
+  const path = chosenPath;
+  const url = submitter?.getAttribute("formaction") ?? form.getAttribute("action");
   const body = new URLSearchParams(new FormData(form, submitter));
-  const response = await request(form.action, { method: "POST", headers: { accept: "text/html" }, body });
+  const response = await request(url, { method: "POST", headers: { accept: "text/html" }, body });
   const page = parsePage(await response.text());
-  if (!page.getElementById("reading")) {
-    location.assign(response.url); // The result is no page of the mail, such as a new contact.
+  if (path !== chosenPath) {
     return;
   }
-  history.replaceState(history.state, "", response.url);
-  show(page);
+  if (page.getElementById("message")) {
+    showMessage(page);
+  } else {
+    leaveTo(response.url); // The result is another page, such as a new contact.
+  }
 }
 
-if (pane && list) {
-  shownUrl = location.href;
+// On the window, so that the listeners for single forms come first.
+addEventListener("submit", (event) => {
+  const form = event.target;
+  if (!event.defaultPrevented && pane.contains(form) && form.method === "post") {
+    event.preventDefault();
+    submit(form, event.submitter).catch((error) => form.prepend(createProblem(error.message)));
+  }
+});
 
-  document.addEventListener("click", (event) => {
-    const link = event.target.closest("#mail-list .message-row a, #reading a:not([download], [target])");
-    const isPlain = event.button === 0 && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey;
-    if (link && isPlain && isPaneShown() && isMessage(link)) {
-      event.preventDefault();
-      openMessage(link.href);
-    }
-  });
+pane.addEventListener("toggle", ({ target }) => {
+  if (target.matches(".thread details")) {
+    markRead(target);
+  }
+}, { capture: true }); // This event does not bubble.
 
-  pane.addEventListener("submit", (event) => {
-    if (isPaneShown() && !["changes", "single"].includes(event.target.id)) {
-      event.preventDefault();
-      submit(event.target, event.submitter).catch((error) => event.target.prepend(createProblem(error.message)));
-    }
-  });
-
-  addEventListener("popstate", () => {
-    if (location.href.split("#")[0] === shownUrl.split("#")[0]) {
-      return; // Only the fragment has changed.
-    }
-    if (!isPaneShown()) {
-      location.reload();
-    } else if (isMessage(location)) {
-      openMessage(location.href, false);
-    } else {
-      showOnlyList();
-    }
-  });
+// Mail opens where the user has left it. What has become unread there meanwhile stays so until the user turns to it.
+pane.addEventListener("pointerdown", () => markRead(document.getElementById("message")));
+if (chosenPath && localStorage.getItem(LAST_OPENED) !== chosenPath) {
+  localStorage.setItem(LAST_OPENED, chosenPath);
+  markRead(document.getElementById("message"));
+} else if (!chosenPath) {
+  localStorage.removeItem(LAST_OPENED);
 }

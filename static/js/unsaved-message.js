@@ -34,7 +34,7 @@ export function forgetUnsaved() {
 }
 
 function readUnsaved() {
-  const isReload = performance.getEntriesByType("navigation")[0]?.type === "reload";
+  const isReload = top.performance.getEntriesByType("navigation")[0]?.type === "reload";
   try {
     const message = JSON.parse(sessionStorage.getItem(KEY));
     return isReload && message?.url === location.href ? message : null;

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import smtplib
 from email.message import EmailMessage
+from email.utils import make_msgid
 
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import FrameLocator, Locator, Page, expect
 
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
@@ -19,6 +20,7 @@ class MailCase(Journey):
             for subject in subjects:
                 message = EmailMessage()
                 message["From"], message["To"], message["Subject"] = "nils@example.org", to, subject
+                message["Message-ID"] = make_msgid(domain="example.org")
                 message.set_content("Text")
                 smtp.send_message(message)
 
@@ -27,6 +29,11 @@ class MailCase(Journey):
         marks = r"^\s*(Unread:)?\s*(With attachments:)?\s*"
         whole = re.compile(marks + re.escape(subject) + r"\s*$")
         return page.locator(".message-list .subject", has_text=whole)
+
+    def reply_form(self, page: Page) -> FrameLocator:
+        """Return the form below the open conversation."""
+        expect(page.locator(".reply:not([hidden]) > textarea")).to_have_count(0)
+        return page.frame_locator(".reply:not([hidden]) > iframe")
 
     def open(self, visitor: Visitor, subject: str) -> None:
         visitor.page.goto(self.origin(visitor) + "/mail")

@@ -106,10 +106,7 @@ class BadConnectionJourney(MailCase):
         page.route("**/save", lambda route: route.abort())
         page.get_by_role("button", name="Save a.txt to Files").click()
         expect(page.get_by_role("alert")).to_have_text("The server cannot be reached.")
-        page.get_by_role("link", name="Reply").click()
-        page.wait_for_url(
-            "**/reply"
-        )  # Until the styles are loaded, both kinds of editor are visible.
+        page.goto(page.url + "/reply")
         text = page.get_by_role("textbox", name="Message")
         text.press_sequentially("Yes")
         page.get_by_role("link", name="Edit recipients").click()

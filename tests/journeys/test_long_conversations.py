@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import smtplib
 
 from playwright.sync_api import expect
@@ -72,4 +73,6 @@ class LongConversationJourney(MailCase):
         expect(rows.first.locator("a")).to_have_attribute("aria-current", "true")
         press("#")
         expect(page.get_by_text("1 conversation moved to Trash")).to_be_visible()
-        expect(page.locator(".message-row.unread")).to_have_count(2)
+        # The reply that was not shown stays, and the next conversation is read.
+        expect(page.get_by_role("heading", name="Other")).to_be_visible()
+        expect(page.locator(".message-row.unread")).to_have_text([re.compile("Per.*Note 3", re.S)])

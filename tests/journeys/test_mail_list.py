@@ -38,10 +38,10 @@ class MailListJourney(MailCase):
         page.goto(self.origin(ute) + "/mail")
         self.line(page, "Two").click()
         expect(page.get_by_role("heading", name="Two")).to_be_visible()
-        expect(self.line(page, "Two")).to_have_count(0)
+        expect(self.line(page, "Two")).not_to_be_visible()
 
-    def test_archived_message_is_closed(self) -> None:
-        """The next message stays unread, and the back button leads to the list."""
+    def test_next_message_opens_after_archiving(self) -> None:
+        """After the last one, only the list is left. The back button does not lead to archived messages."""
         tom = self.new_user("tom")
         page = tom.page
         self.deliver("tom@penncloud", ["One", "Two", "Three"])
@@ -50,25 +50,21 @@ class MailListJourney(MailCase):
         self.expect_message(page, "Three", 3)
         self.line(page, "Two").click()
         self.expect_message(page, "Two", 2)
-        page.go_back()
-        self.expect_message(page, "Three", 3)
-        page.go_forward()
-        self.expect_message(page, "Two", 2)
         page.keyboard.press("e")
         expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
-        self.expect_only_list(page)
+        self.expect_message(page, "One", 1)
         expect(page.locator(".message-row a:focus .subject")).to_contain_text("One")
         page.keyboard.press("e")
-        expect(page.locator(".message-row")).to_have_count(1)
+        self.expect_message(page, "Three", 3)
         page.get_by_role("button", name="Undo").click()
-        expect(page.locator(".message-row.unread")).to_have_text(re.compile("One"))
+        self.expect_message(page, "One", 4)
         self.line(page, "Three").click()
         self.expect_message(page, "Three", 3)
         page.locator("#changes").get_by_role("button", name="Archive").click()
+        self.expect_message(page, "One", 4)
+        page.go_back()
+        page.go_back()  # This entry is that of "Three", which is now in Archive.
         self.expect_only_list(page)
-        for _ in range(2):  # The first entry is that of "Three", which is now in Archive.
-            page.go_back()
-            self.expect_only_list(page)
 
     def expect_only_list(self, page: Page) -> None:
         expect(page).to_have_url(re.compile("/mail$"))
@@ -175,7 +171,8 @@ class MailListJourney(MailCase):
         self.deliver("zoe@penncloud", ["One", "Two"])
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         self.open(zoe, "Two")
-        page.get_by_role("button", name="Delete").click()
+        with page.expect_response("**/mail/change"):
+            page.get_by_role("button", name="Delete").click()
         expect(page.get_by_text("1 message moved to Trash.")).to_be_visible()
         page.goto(self.origin(zoe) + "/mail/trash")
         expect(page.get_by_text("Messages are deleted after 30 days in Trash.")).to_be_visible()

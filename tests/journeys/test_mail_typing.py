@@ -83,7 +83,7 @@ class TypingJourney(MailCase):
         self.deliver("tamar@penncloud", ["Question"])
         self.open(tamar, "Question")
         page.get_by_role("link", name="Reply", exact=True).click()
-        editor = page.get_by_role("textbox", name="Message")
+        editor = self.reply_form(page).get_by_role("textbox", name="Message")
         expect(editor).to_contain_text(re.compile("at ..:.. JST, nils@example.org wrote:"))
         page.keyboard.insert_text("שלום עולם!")
         page.keyboard.press("Enter")

@@ -65,7 +65,7 @@ class WritingJourney(Journey):
         self.check_formatting(
             page.frame_locator('iframe[title="Text of the message"]').locator("body")
         )
-        page.get_by_role("link", name="Reply", exact=True).click()
+        page.goto(page.url + "/reply")
         expect(self.editor(page).locator("blockquote b")).to_have_text("Bold")
         self.check_page(frida)
         self.editor(page).press("Control+k")

@@ -33,8 +33,9 @@ class SharedMailboxJourney(MailCase):
         page = odile.page
         self.line(page, "Opening hours").click()
         page.get_by_role("link", name="Reply", exact=True).click()
-        expect(page.get_by_label("From", exact=True)).to_have_value("frontdesk@penncloud")
-        page.get_by_role("button", name="Send").click()
+        form = self.reply_form(page)
+        expect(form.get_by_label("From", exact=True)).to_have_value("frontdesk@penncloud")
+        form.get_by_role("button", name="Send", exact=True).click()
         expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
         self.deliver("frontdesk@penncloud", ["For Odile"])
         self.line(page, "For Odile").click()

@@ -190,6 +190,11 @@ class ComposePages(MessagePages):
             attachments = []
         # Scripts show images in the text from memory.
         policy = CONTENT_SECURITY_POLICY.replace("img-src", "img-src blob:")
+        # The page of a message shows the form in a frame, below the conversation.
+        is_inline = request.query.text("inline", "") == "1"
+        if is_inline:
+            policy = policy.replace("frame-ancestors 'none'", "frame-ancestors 'self'")
+            request.setHeader(b"x-frame-options", b"SAMEORIGIN")
         request.setHeader(b"content-security-policy", policy.encode())
         is_unlocked = problem or not draft.to or request.query.text("recipients", "") == "edit"
         return self._context.page(
@@ -200,6 +205,7 @@ class ComposePages(MessagePages):
             images=[each for each in attachments if each.content_id in images],
             problem=problem,
             problem_status=422,
+            is_inline=is_inline,
             is_locked=draft.kind == "reply" and not is_unlocked,
             senders=own or await local_addresses.sender_addresses(owner),
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),

@@ -133,9 +133,9 @@ class MailChangeTests(MailCase):
         self.assertEqual((await self.bob.get("/mail/new?after=x")).status, 400)
 
     async def test_reading_pane(self) -> None:
-        self.assertIn('id="reading"', (await self.bob.get("/mail")).text)
+        self.assertIn("with-reading-pane", (await self.bob.get("/mail")).text)
         path = "/mail/settings/reading-pane"
         await self.bob.post(path, {"show": ""})
-        self.assertNotIn('id="reading"', (await self.bob.get("/mail")).text)
+        self.assertNotIn("with-reading-pane", (await self.bob.get("/mail")).text)
         await self.bob.post(path, {"show": "yes"})
-        self.assertIn('id="reading"', (await self.bob.get("/mail")).text)
+        self.assertIn("with-reading-pane", (await self.bob.get("/mail")).text)
