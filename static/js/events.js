@@ -20,8 +20,9 @@ let send = null; // sends a message to the stream
  * cursor is lower has to fetch the events in between.
  *
  * `onDenied()` is called if the user may not see the topic, or no longer. Return a function that ends the subscription.
+ * `signal` ends it, too.
  */
-export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {}, onDenied = () => {} }) {
+export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {}, onDenied = () => {}, signal }) {
   if (!sessionName) {
     return () => {};
   }
@@ -29,7 +30,7 @@ export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {}, 
   subscribers.set(topic, [...(subscribers.get(topic) ?? []), subscriber]);
   start();
   send({ kind: "subscribe", topic, cursor });
-  return () => {
+  const end = () => {
     const others = (subscribers.get(topic) ?? []).filter((each) => each !== subscriber);
     if (others.length > 0) {
       subscribers.set(topic, others);
@@ -37,11 +38,14 @@ export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {}, 
       send({ kind: "unsubscribe", topic });
     }
   };
+  signal?.addEventListener("abort", end);
+  return end;
 }
 
-/** Call `callback(connected)` whenever the connection to the server is lost or restored. */
-export function onConnection(callback) {
+/** Call `callback(connected)` whenever the connection to the server is lost or restored, until `signal` aborts. */
+export function onConnection(callback, signal) {
   connectionListeners.add(callback);
+  signal?.addEventListener("abort", () => connectionListeners.delete(callback));
 }
 
 function start() {

@@ -9,7 +9,7 @@ from tests.journeys.journey import PASSWORD, Journey
 from tests.web.api.case import basic
 
 _OFFLINE = "ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"
-_POST_MANY = """async ([texts, thread]) => {
+POST_MANY = """async ([texts, thread]) => {
   const channel = document.querySelector(".timeline").dataset.channel;
   const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
   for (const text of texts) {
@@ -248,7 +248,7 @@ class ChatJourney(Journey):
             expect(field(emil)).to_have_value("precious")
 
         root = message(emil, "Lunch?").get_attribute("data-id")
-        emil.evaluate(_POST_MANY, [[f"reply {number}." for number in range(80)], root])
+        emil.evaluate(POST_MANY, [[f"reply {number}." for number in range(80)], root])
         emil.get_by_role("link", name="80 replies").click()
         link = message(emil, "reply 31.").locator(".message-time").get_attribute("href")
         fritz.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
@@ -260,15 +260,15 @@ class ChatJourney(Journey):
         gerd, hugo = visitor.page, other.page
         with visitor.ignoring(*_OFFLINE):
             visitor.context.set_offline(True)
-            hugo.evaluate(_POST_MANY, [[f"n{number}" for number in range(100)], ""])
+            hugo.evaluate(POST_MANY, [[f"n{number}" for number in range(100)], ""])
             visitor.context.set_offline(False)
             expect(texts(gerd)).to_have_text(["joined", *(f"n{number}" for number in range(100))])
-        gerd.evaluate(_POST_MANY, [[f"n{number}" for number in range(100, 200)], ""])
+        gerd.evaluate(POST_MANY, [[f"n{number}" for number in range(100, 200)], ""])
         # Each frontend has its own limit for a sender.
         urls = gerd.url, hugo.url
         for page, url, first in ((gerd, urls[1], 200), (hugo, urls[0], 300)):
             page.goto(url)
-            page.evaluate(_POST_MANY, [[f"n{number}" for number in range(first, first + 100)], ""])
+            page.evaluate(POST_MANY, [[f"n{number}" for number in range(first, first + 100)], ""])
         expect(message(gerd, "n399")).to_be_visible()
         gerd.reload()
         expect(stored(gerd)).to_have_count(50)

@@ -72,6 +72,8 @@ async def frame_values(
         "sidebar": _sidebar_html(context, sidebar, current),
         "header": header,
         "current_id": current,
+        "has_meetings": await context.cloud.meetings.is_offered(),
+        "is_place": request.method != b"POST",  # whether chat can open at this address next time
     }
 
 

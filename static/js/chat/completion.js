@@ -21,6 +21,8 @@ function isInCodeBlock(field) {
   return parts.length % 2 === 0 && /(^|\n)[ >]*$/.test(parts.at(-2));
 }
 
+export const isInCode = (field) => isInCodeBlock(field) || beforeCaret(field).split("\n").at(-1).split("`").length % 2 === 0;
+
 /** Return whether a key in the field of a message sends it. */
 export function isSendKey(event) {
   // Safari ends a composition before it reports the Enter that has ended it; only the key code tells.
@@ -34,6 +36,9 @@ export function isSendKey(event) {
 
 /** Replace a part of a field's text as if it was typed, so that it can be undone. */
 export function replaceText(field, start, end, text) {
+  if (!field.isConnected) {
+    return; // The command would change the field that has the focus.
+  }
   field.focus();
   field.setSelectionRange(start, end);
   if (!document.execCommand("insertText", false, text)) {
@@ -63,9 +68,7 @@ export class Completion {
   }
 
   get #beginning() {
-    const before = beforeCaret(this.#field);
-    const isInCode = isInCodeBlock(this.#field) || before.split("\n").at(-1).split("`").length % 2 === 0;
-    const found = isInCode ? "" : BEGINNING.exec(before.slice(-100))?.[0] ?? "";
+    const found = isInCode(this.#field) ? "" : BEGINNING.exec(beforeCaret(this.#field).slice(-100))?.[0] ?? "";
     return FACE.test(found) ? "" : found;
   }
 

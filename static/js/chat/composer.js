@@ -1,9 +1,13 @@
-// The form for a new message. It dispatches "chat-send" with `{text, attachments, thread}`; storing the message is not its job.
+// The form for a new message. It dispatches "chat-send" with the message, and gives that to the outbox.
 
-import { postJson, request, userName } from "../http.js";
+import { postJson, request } from "../http.js";
+import { showNotice } from "../notice.js";
 import { AttachedFiles } from "./attached-files.js";
 import { Completion, isSendKey, replaceText } from "./completion.js";
+import { draftKey, readDraft, saveDraft } from "./drafts.js";
 import { pickEmoji } from "./emoji-picker.js";
+import { addFormatting } from "./formatting.js";
+import { outbox } from "./outbox.js";
 
 const TYPING_MS = 3000;
 const HINT_DELAY_MS = 500;
@@ -19,7 +23,8 @@ class Composer {
   #url;
   #limits;
   #files;
-  #draftKey;
+  #place; // [channel, thread]
+  #saved = []; // the files in the draft that this form has last read or written
   #hintTimer = 0;
   #sendsAfterUploads = false;
 
@@ -29,9 +34,10 @@ class Composer {
     this.#field = form.elements.text;
     this.#url = `/chat/c/${channel}`;
     this.#limits = JSON.parse(limits);
-    this.#draftKey = `chat-draft-${userName}-${channel}-${form.elements.thread.value}`;
+    this.#place = [channel, form.elements.thread.value];
     this.#files = new AttachedFiles(form, `${this.#url}/attachments`, this.#limits);
     new Completion(this.#field, form.querySelector('[role="listbox"]'), `${this.#url}/suggestions`);
+    addFormatting(this.#field, (tools) => form.querySelector(".composer-count").before(tools));
     this.#loadDraft();
     this.#listen();
   }
@@ -49,10 +55,14 @@ class Composer {
       this.#changed();
       this.#reportTyping();
     });
+    form.elements.also_to_channel?.addEventListener("change", () => this.#changed());
     this.#files.addEventListener("change", () => {
+      if (!form.isConnected) {
+        this.#handOverFiles();
+        return;
+      }
       this.#changed();
-      // If the thread was closed meanwhile, nobody would get the event. The message stays a draft.
-      if (this.#sendsAfterUploads && form.isConnected) {
+      if (this.#sendsAfterUploads) {
         this.#send();
       }
     });
@@ -60,6 +70,9 @@ class Composer {
       this.#sendsAfterUploads = false;
       this.#showProblem(problem);
       this.#field.focus();
+      if (problem && !form.isConnected) {
+        showNotice(problem);
+      }
     });
     form.querySelector('[data-tool="emoji"]').addEventListener("click", async ({ currentTarget }) => {
       const emoji = await pickEmoji(currentTarget);
@@ -67,13 +80,40 @@ class Composer {
         replaceText(this.#field, this.#field.selectionStart, this.#field.selectionEnd, emoji);
       }
     });
-    // Another tab has the same channel open. A sent draft must not come back from there.
-    addEventListener("storage", ({ key }) => {
-      if (key === this.#draftKey && form.isConnected) {
-        this.#field.value = "";
-        this.#loadDraft();
-      }
-    });
+    form.addEventListener("click", ({ target }) => target.closest('[data-tool="meeting"]') && this.#addMeeting());
+  }
+
+  /** Show the draft again if `key` is that of its storage. */
+  reload(key) {
+    if (key === draftKey(...this.#place)) {
+      this.#field.value = "";
+      this.#loadDraft();
+    }
+  }
+
+  /** An upload has ended after the user has left. Its file joins the draft, which can be newer than this form. */
+  #handOverFiles() {
+    const attachments = this.#files.stored.filter((file) => !this.#saved.includes(file));
+    const successor = openComposers().find((each) => String(each.#place) === String(this.#place));
+    const draft = readDraft(...this.#place);
+    this.#saved = this.#files.stored;
+    if (successor) {
+      successor.restore({ attachments }, "");
+    } else {
+      saveDraft(...this.#place, { ...draft, attachments: [...draft.attachments, ...attachments] });
+    }
+  }
+
+  async #addMeeting() {
+    const field = this.#field;
+    field.focus();
+    try {
+      const { url } = await postJson("/meetings/room");
+      const end = field.selectionEnd;
+      replaceText(field, end, end, `${/\S$/.test(field.value.slice(0, end)) ? " " : ""}${url} `);
+    } catch (error) {
+      this.#showProblem(error.message);
+    }
   }
 
   #onKey(event) {
@@ -92,18 +132,30 @@ class Composer {
     } else if (this.#sendsAfterUploads) {
       this.#showHint("The message is sent when its files are uploaded.");
     } else if (text || this.#files.stored.length) {
-      const detail = { text, attachments: this.#files.stored, thread: this.#form.elements.thread.value };
+      const [channel, thread] = this.#place;
+      const detail = { channel, thread, text, attachments: this.#files.stored, alsoToChannel: this.#alsoToChannel };
       this.#form.dispatchEvent(new CustomEvent("chat-send", { bubbles: true, detail }));
+      this.#alsoToChannel = false;
       this.#field.value = "";
       this.#files.stored = [];
       this.#showProblem("");
       this.#changed();
+      outbox.add(detail); // Last, because a refusal fills the field again.
     }
     this.#field.focus();
   }
 
+  get #alsoToChannel() {
+    return Boolean(this.#form.elements.also_to_channel?.checked);
+  }
+
+  set #alsoToChannel(checked) {
+    Object.assign(this.#form.elements.also_to_channel ?? {}, { checked });
+  }
+
   /** Put a text before the present one, and add stored files. */
-  restore({ text, attachments = [] }, problem) {
+  restore({ text, attachments = [], alsoToChannel = false }, problem) {
+    this.#alsoToChannel ||= alsoToChannel;
     this.#field.value = [text, this.#field.value].filter(Boolean).join("\n");
     this.#files.stored = [...attachments, ...this.#files.stored];
     this.#showProblem(problem);
@@ -117,21 +169,19 @@ class Composer {
   }
 
   #loadDraft() {
-    const draft = JSON.parse(localStorage.getItem(this.#draftKey) ?? "{}");
-    this.#field.value ||= draft.text ?? "";
-    this.#files.stored = draft.attachments ?? [];
+    const draft = readDraft(...this.#place);
+    this.#field.value ||= draft.text;
+    this.#files.stored = this.#saved = draft.attachments;
+    this.#alsoToChannel = draft.alsoToChannel;
     this.#showText();
   }
 
   #changed() {
-    const draft = { text: this.#field.value, attachments: this.#files.stored };
-    try {
-      if (draft.text || draft.attachments.length) {
-        localStorage.setItem(this.#draftKey, JSON.stringify(draft));
-      } else {
-        localStorage.removeItem(this.#draftKey);
-      }
-    } catch {
+    if (!this.#form.isConnected) {
+      return; // A later form may have changed the draft.
+    }
+    this.#saved = this.#files.stored;
+    if (!saveDraft(...this.#place, { text: this.#field.value, attachments: this.#saved, alsoToChannel: this.#alsoToChannel })) {
       this.#showProblem("The browser has no space for this draft. A reload would lose it.");
     }
     this.#showText();
@@ -195,6 +245,31 @@ function composerOf(form) {
   return composers.get(form);
 }
 
+const openComposers = () => [...document.querySelectorAll("form.composer")].flatMap((form) => composers.get(form) ?? []);
+
+/** Tell a blank form from the frame where its messages belong, and return it. */
+export function prepareComposer(form, channel, thread) {
+  form.dataset.channel = channel;
+  form.elements.thread.value = thread;
+  return form;
+}
+
+/** If the user is writing in `root`, return a function that continues at that place in another root, and tells whether it could. */
+export function takeSelection(root) {
+  const field = document.activeElement;
+  if (!root.contains(field) || !field.matches(".composer textarea") || !field.value) {
+    return null;
+  }
+  const { value, selectionStart, selectionEnd } = field;
+  return (other) => {
+    const next = [...other.querySelectorAll("form.composer textarea")].at(-1);
+    const shift = next?.value.length - value.length; // The text can now follow an earlier draft.
+    next?.focus({ preventScroll: true });
+    next?.setSelectionRange(selectionStart + shift, selectionEnd + shift);
+    return Boolean(next);
+  };
+}
+
 /** Make a form work that was added to the page. Doing it again changes nothing. */
 export function activate(form) {
   composerOf(form);
@@ -210,4 +285,5 @@ export function addShared(form, shared) {
   return composerOf(form).addShared(shared);
 }
 
-document.querySelectorAll("form.composer").forEach(activate);
+// Another tab has the same channel open. A sent draft must not come back from there.
+addEventListener("storage", ({ key }) => openComposers().forEach((composer) => composer.reload(key)));

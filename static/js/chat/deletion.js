@@ -1,9 +1,8 @@
 // Deleting with "Undo". The server erases a message at once, so the request waits until it is too late to undo.
 
-import { hideNotice, showNotice } from "../notice.js";
+import { showNotice } from "../notice.js";
+import { UNDO_MS, noticeCloser } from "./message-changes.js";
 import { ask, channelUrl } from "./requests.js";
-
-const UNDO_MS = 6000;
 
 export class Deletion {
   #channel;
@@ -11,15 +10,17 @@ export class Deletion {
   #onDeleted;
   #waiting = null; // the id of the message
   #timer = null;
+  #closeNotice = null;
 
   /** `lists()` returns the open lists. `onDeleted()` returns a promise that is fulfilled when they are up to date. */
-  constructor(channel, lists, onDeleted) {
+  constructor(channel, lists, onDeleted, signal) {
     this.#channel = channel;
     this.#lists = lists;
     this.#onDeleted = onDeleted;
     // Phones end hidden pages without another event.
-    document.addEventListener("visibilitychange", () => document.hidden && this.#commit());
-    addEventListener("pagehide", () => this.#commit());
+    document.addEventListener("visibilitychange", () => document.hidden && this.#commit(), { signal });
+    addEventListener("pagehide", () => this.#commit(), { signal });
+    signal.addEventListener("abort", () => this.#commit());
   }
 
   start(id) {
@@ -32,6 +33,7 @@ export class Deletion {
       this.#waiting = null;
       this.#setHidden(id, false);
     });
+    this.#closeNotice = noticeCloser();
   }
 
   async #commit() {
@@ -41,7 +43,7 @@ export class Deletion {
     }
     clearTimeout(this.#timer);
     this.#waiting = null;
-    hideNotice();
+    this.#closeNotice();
     try {
       await ask(channelUrl(this.#channel, `messages/${id}/delete`), {}, { keepalive: true });
       await this.#onDeleted();

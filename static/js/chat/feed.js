@@ -16,20 +16,23 @@ function isAhead(cursor, other) {
 export class Feed extends EventTarget {
   #channel;
   #cursor;
+  #signal;
   #fetching = null;
   #mayBeBehind = false;
   #postponed = null; // the last event that came during a request
 
-  constructor(channel, cursor) {
+  constructor(channel, cursor, signal) {
     super();
     this.#channel = channel;
     this.#cursor = cursor;
+    this.#signal = signal;
     subscribe(`channel:${channel}`, {
       cursor,
+      signal,
       onEvent: (batch) => this.#receive(batch),
       onPosition: (position) => isAhead(position, this.#cursor) && this.catchUp(),
     });
-    onConnection((isConnected) => isConnected && this.catchUp());
+    onConnection((isConnected) => isConnected && this.catchUp(), signal);
   }
 
   hasPassed(cursor) {
@@ -47,7 +50,9 @@ export class Feed extends EventTarget {
     try {
       while (this.#mayBeBehind) {
         this.#mayBeBehind = false;
-        const batch = await insist(channelUrl(this.#channel, `changes?after=${encodeURIComponent(this.#cursor)}`));
+        const url = channelUrl(this.#channel, `changes?after=${encodeURIComponent(this.#cursor)}`);
+        const batch = await insist(url, undefined, { signal: this.#signal });
+        this.#signal.throwIfAborted();
         this.#apply(batch);
         this.#mayBeBehind ||= batch.more;
       }
@@ -56,7 +61,7 @@ export class Feed extends EventTarget {
     }
     const postponed = this.#postponed;
     this.#fetching = this.#postponed = null;
-    if (postponed) {
+    if (postponed && !this.#signal.aborted) {
       this.#receive(postponed);
     }
   }

@@ -4,8 +4,8 @@
 const OTHER_KEYS = [" ", "/", "?"];
 
 /** Return the field of the side panel if `element` is there, or if the panel covers the channel. */
-function fieldFor(timeline, element) {
-  const fields = [...timeline.querySelectorAll(".message-writing textarea")]
+function fieldFor(element) {
+  const fields = [...document.querySelectorAll(".message-writing textarea")]
     .filter((field) => getComputedStyle(field).visibility === "visible");
   return element.closest(".side-panel") ? fields.at(-1) : fields[0];
 }
@@ -15,18 +15,23 @@ function isWriting(event) {
   if ((ctrlKey || metaKey) && !event.getModifierState("AltGraph")) {
     return key === "v" && !altKey;
   }
-  return key === "Dead" || ([...key].length === 1 && !OTHER_KEYS.includes(key));
+  const isUndo = key === "z" && document.querySelectorAll("[data-notice] button").length > 1;
+  return key === "Dead" || ([...key].length === 1 && !OTHER_KEYS.includes(key) && !isUndo);
 }
 
-export function keepFieldReady(timeline) {
+/** Give the focus to the field of the open thread, or else of the channel. Return whether it has got it. */
+export function focusField() {
   // On a touch screen, the keyboard would cover the messages.
-  if (document.activeElement === document.body && matchMedia("(pointer: fine)").matches) {
-    fieldFor(timeline, timeline.querySelector(".side-panel") ?? timeline)?.focus({ preventScroll: true });
+  const field = matchMedia("(pointer: fine)").matches && fieldFor(document.querySelector(".side-panel") ?? document.body);
+  if (field) {
+    field.focus({ preventScroll: true });
   }
-  document.addEventListener("keydown", (event) => {
-    const isElsewhere = event.target.closest("input, textarea, select, video, audio") || document.querySelector("dialog[open], :popover-open");
-    if (!event.defaultPrevented && !isElsewhere && isWriting(event)) {
-      fieldFor(timeline, event.target)?.focus({ preventScroll: true }); // The key then goes there.
-    }
-  });
+  return field === document.activeElement;
 }
+
+document.addEventListener("keydown", (event) => {
+  const isElsewhere = event.target.closest("input, textarea, select, video, audio") || document.querySelector("dialog[open], :popover-open");
+  if (!event.defaultPrevented && !isElsewhere && isWriting(event)) {
+    fieldFor(event.target)?.focus({ preventScroll: true }); // The key then goes there.
+  }
+});

@@ -1,6 +1,6 @@
-// All pages of chat: the list of channels, the switcher, their keys, and the height above an on-screen keyboard.
+// All pages of chat: the list of channels, the pane beside it, the switcher, their keys, and the height above an on-screen keyboard.
 
-import { subscribe } from "../events.js";
+import { Panes } from "./panes.js";
 import "./presence.js";
 import { Sidebar } from "./sidebar.js";
 import { Switcher } from "./switcher.js";
@@ -53,21 +53,8 @@ function followKeyboard() {
   });
 }
 
-/** Take the messages off the page as soon as the user may no longer read them. */
-function followAccess(channel, sidebar) {
-  subscribe(`channel:${channel.dataset.channel}`, {
-    onEvent: () => {},
-    onDenied: () => {
-      channel.replaceWith(document.getElementById("no-access").content.cloneNode(true));
-      sidebar.load();
-    },
-  });
-}
-
 const sidebar = new Sidebar(document.getElementById("channels"));
+const { navigation } = new Panes(sidebar);
+sidebar.addEventListener("rename", ({ detail: path }) => navigation.record(path + location.search, { replace: true }));
 listenToKeys(sidebar, new Switcher(document.getElementById("switcher"), sidebar));
 followKeyboard();
-const channel = document.querySelector(".channel[data-channel]");
-if (channel) {
-  followAccess(channel, sidebar);
-}

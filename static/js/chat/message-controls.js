@@ -1,6 +1,5 @@
 // How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
 
-const KEYS = { r: "react", t: "thread", e: "edit", p: "pin", u: "unread", l: "copy", Delete: "delete", Backspace: "delete" };
 const MARGIN_PX = 8;
 
 export class MessageControls {
@@ -13,7 +12,7 @@ export class MessageControls {
   #isChosenByKeys = false;
 
   /** `perform(action, message, button)` is called with the `data-action` of a button. */
-  constructor(timeline, perform) {
+  constructor(timeline, perform, signal) {
     this.#timeline = timeline;
     this.#perform = perform;
     // A toolbar that appears under a finger would get its tap.
@@ -24,7 +23,7 @@ export class MessageControls {
     timeline.addEventListener("keyup", ({ key, target }) => {
       this.#isChosenByKeys ||= key === "Tab" && Boolean(target.closest(".message-scroller"));
     });
-    document.addEventListener("pointerdown", () => { this.#isChosenByKeys = false; });
+    document.addEventListener("pointerdown", () => { this.#isChosenByKeys = false; }, { signal });
     this.#menu.addEventListener("beforetoggle", (event) => event.newState === "open" && this.#prepareMenu());
   }
 
@@ -41,7 +40,7 @@ export class MessageControls {
       unread: isMember !== undefined && !isInThread,
       copy: Boolean(navigator.clipboard),
       delete: canChange && (isOwn || canModerate !== undefined),
-    }[action];
+    }[action] ?? exists;
   }
 
   #offer(container, message) {
@@ -68,6 +67,7 @@ export class MessageControls {
     this.#menuMessage = message;
     this.#offer(menu, message);
     menu.querySelector('[data-action="pin"] span').textContent = "pinned" in message.dataset ? "Unpin" : "Pin";
+    document.dispatchEvent(new CustomEvent("chat-menu", { detail: { message, menu, channel: this.#timeline.dataset.channel } }));
     const { top, bottom, right } = this.#toolbar.getBoundingClientRect();
     const [above, below] = top > innerHeight / 2 ? ["auto", `${innerHeight - top}px`] : [`${bottom}px`, "auto"];
     menu.style.inset = `${above} ${Math.max(MARGIN_PX, innerWidth - right)}px ${below} auto`;
@@ -102,9 +102,10 @@ export class MessageControls {
     const message = target.closest(".message[data-id]");
     const messages = [...scroller.querySelectorAll(".message[data-id]:not([hidden])")];
     this.#isChosenByKeys ||= key === "ArrowUp" || key === "ArrowDown";
-    if (message && this.#isChosenByKeys && KEYS[key] && this.#allows(KEYS[key], message)) {
+    const action = this.#actionOf(key);
+    if (message && this.#isChosenByKeys && action && this.#allows(action, message)) {
       event.preventDefault();
-      this.#perform(KEYS[key], message, message.querySelector(".message-tools") ?? message);
+      this.#perform(action, message, message.querySelector(".message-tools") ?? message);
     } else if (key === "Escape" && !scroller.closest(".side-panel")) {
       this.#timeline.querySelector(".message-writing textarea")?.focus();
     } else if (message) {
@@ -114,6 +115,13 @@ export class MessageControls {
       const { bottom } = scroller.getBoundingClientRect();
       messages.findLast((each) => each.getBoundingClientRect().top < bottom)?.focus();
     }
+  }
+
+  /** Return the action of the button that has this key. */
+  #actionOf(key) {
+    const name = key === "Backspace" ? "delete" : key.toLowerCase();
+    const buttons = [this.#toolbar, this.#menu].flatMap((each) => [...each.querySelectorAll("[aria-keyshortcuts]")]);
+    return buttons.find((each) => each.getAttribute("aria-keyshortcuts").toLowerCase() === name)?.dataset.action;
   }
 
   /** Move the focus with the arrow keys. */

@@ -2,22 +2,31 @@
 
 import { userName } from "../http.js";
 import { Completion, isSendKey } from "./completion.js";
-import { ask, channelUrl } from "./requests.js";
+import { addFormatting } from "./formatting.js";
+import { channelUrl } from "./requests.js";
+
+/** Return a text after a key at its end. */
+function typed(text, key) {
+  if (key === "Backspace") {
+    return text.replace(/.$/su, "");
+  }
+  return [...key].length === 1 ? text + key : text;
+}
 
 export class MessageEditor {
-  #channel;
   #key;
-  #onSaved;
+  #changes;
   #form = document.importNode(document.querySelector("#message-editor").content.firstElementChild, true);
   #field = this.#form.querySelector("textarea");
-  #problem = this.#form.querySelector(".field-problem");
   #opener = null;
+  #source = null; // the text before the edit
+  #early = []; // the keys that were pressed while it was loaded
 
-  /** `onSaved()` returns a promise that is fulfilled when the page shows the new text. */
-  constructor(channel, onSaved) {
-    this.#channel = channel;
+  /** `changes` is the channel's MessageChanges. */
+  constructor(channel, changes) {
     this.#key = `chat-edit/${userName}/${channel}`;
-    this.#onSaved = onSaved;
+    this.#changes = changes;
+    addFormatting(this.#field, (tools) => this.#form.querySelector(".buttons").append(tools));
     new Completion(this.#field, this.#form.querySelector('[role="listbox"]'), channelUrl(channel, "suggestions"));
     this.#form.addEventListener("submit", (event) => {
       event.preventDefault();
@@ -32,18 +41,33 @@ export class MessageEditor {
   resume(list) {
     const message = this.#draft && list.find(this.#draft.id);
     if (message && !this.#form.isConnected) {
-      this.#show(message, this.#draft.text);
+      this.#show(message, this.#draft);
     }
   }
 
-  /** Throws RequestFailed. */
+  /** The form has the focus at once, so that the next keys do not go elsewhere. Throws RequestFailed. */
   async open(message) {
     const { id } = message.dataset;
-    const opener = document.activeElement;
-    const { text } = this.#draft?.id === id ? this.#draft : await ask(channelUrl(this.#channel, `messages/${id}`));
-    this.#opener = opener.matches("textarea") ? opener : message;
-    this.#show(message, text);
+    const [opener, draft, early] = [document.activeElement, this.#draft?.id === id && this.#draft, []];
+    this.#opener = opener.matches("textarea") && opener !== this.#field ? opener : message;
+    this.#early = early;
+    this.#show(message, draft || null);
     this.#field.focus();
+    if (!draft) {
+      const isWanted = () => this.#early === early && this.#form.isConnected;
+      const text = await this.#changes.source(id).catch((error) => {
+        if (isWanted()) {
+          this.#close();
+        }
+        throw error;
+      });
+      if (isWanted()) {
+        this.#fill({ source: text, text: early.reduce(typed, text) });
+        if (early.includes("Enter")) {
+          this.#save();
+        }
+      }
+    }
     this.#form.scrollIntoView({ block: "nearest" });
   }
 
@@ -55,16 +79,24 @@ export class MessageEditor {
     return this.#form.closest(".message").dataset.id;
   }
 
-  #show(message, text) {
+  /** Without a draft, the field waits for the text. */
+  #show(message, draft) {
     message.querySelector(".message-content").after(this.#form);
-    this.#field.value = text;
-    this.#problem.hidden = true;
+    Object.assign(this.#field, { value: "", readOnly: true });
+    if (draft) {
+      this.#fill(draft);
+    }
+  }
+
+  #fill({ source = null, text }) {
+    this.#source = source;
+    Object.assign(this.#field, { value: text, readOnly: false });
     this.#changed();
   }
 
   #changed() {
     const field = this.#field;
-    sessionStorage.setItem(this.#key, JSON.stringify({ id: this.#id, text: field.value }));
+    sessionStorage.setItem(this.#key, JSON.stringify({ id: this.#id, source: this.#source, text: field.value }));
     field.rows = 1;
     while (field.rows < 12 && field.scrollHeight > field.clientHeight) {
       field.rows += 1;
@@ -75,24 +107,28 @@ export class MessageEditor {
     if (event.key === "Escape" && !event.defaultPrevented && !event.isComposing && event.keyCode !== 229) {
       event.preventDefault();
       this.#close();
+    } else if (this.#field.readOnly && event.target === this.#field) {
+      if (event.key === "Enter" ? isSendKey(event) : !event.ctrlKey && !event.metaKey) {
+        this.#early.push(event.key);
+      }
     } else if (event.target === this.#field && isSendKey(event)) {
       event.preventDefault();
       this.#save();
     }
   }
 
+  /** After a refusal, the form returns with the text. */
   async #save() {
-    const [id, text] = [this.#id, this.#field.value];
-    try {
-      await ask(channelUrl(this.#channel, `messages/${id}`), { text });
-    } catch (error) {
-      this.#problem.textContent = error.message;
-      this.#problem.hidden = false;
+    const [message, source, text] = [this.#form.closest(".message"), this.#source, this.#field.value];
+    if (this.#field.readOnly) {
       return;
     }
-    await this.#onSaved();
-    if (this.#form.isConnected && this.#id === id && this.#field.value === text) {
-      this.#close();
+    this.#close();
+    if (text !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
+      sessionStorage.setItem(this.#key, JSON.stringify({ id: message.dataset.id, source, text }));
+      if (message.isConnected) {
+        this.#show(message, { source, text });
+      }
     }
   }
 

@@ -43,6 +43,18 @@ export function personalize(message) {
   return message;
 }
 
+/** Tell other scripts that a message in the page is new or has changed. */
+export function announceShown(message, channel) {
+  document.dispatchEvent(new CustomEvent("chat-shown", { detail: { message, channel } }));
+}
+
+/** Return a part of a message, for a change that its next update replaces. */
+export function partToChange(message, name) {
+  const part = message.querySelector(name);
+  sources.set(part, null);
+  return part;
+}
+
 /** Give a message the state of `fresh`. Unchanged parts stay, with their selected text and playing videos. */
 export function update(message, fresh) {
   const focused = message.contains(document.activeElement) ? document.activeElement : null;

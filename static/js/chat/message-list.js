@@ -1,7 +1,7 @@
 // The messages of a channel or a thread: a window without gaps that moves as the reader scrolls.
 
 import { showNotice } from "../notice.js";
-import { arrange, parse, personalize, update } from "./message-elements.js";
+import { announceShown, arrange, parse, personalize, update } from "./message-elements.js";
 import { channelUrl, insist } from "./requests.js";
 import { ScrollPosition } from "./scroll-position.js";
 
@@ -17,23 +17,25 @@ export class MessageList extends EventTarget {
   /** The "new" line follows this id. Null for no line. */
   readUpTo = null;
   #channel;
+  #signal;
   #older; // the id at which the window begins, or "" if it has the oldest message
   #newer; // the id at which it ends, or "" if it has the newest one
   #loading = null; // during a request: whether it replaces the window, and the changes that its response may lack
   #isBroken = false;
 
-  /** `root` is the element of the macro `message_list`. */
-  constructor(root, channel) {
+  /** `root` is the element of the macro `message_list`. `signal` aborts when it leaves the page. */
+  constructor(root, channel, signal) {
     super();
     this.root = root;
     this.thread = root.dataset.thread;
     this.scroller = root.querySelector(".message-scroller");
     this.element = root.querySelector(".messages");
     this.#channel = channel;
+    this.#signal = signal;
     this.#older = root.dataset.older;
     this.#newer = root.dataset.newer;
-    this.position = new ScrollPosition(this.scroller, this.element, () => this.#moved());
-    this.messages.forEach(personalize);
+    this.position = new ScrollPosition(this.scroller, this.element, () => this.#moved(), signal);
+    this.messages.forEach((message) => announceShown(personalize(message), channel));
     root.querySelector("[data-newest]").addEventListener("click", () => this.showNewest());
     this.change(() => {});
   }
@@ -45,6 +47,11 @@ export class MessageList extends EventTarget {
 
   get isAtNewest() {
     return this.position.isFollowing;
+  }
+
+  /** Where the reader is, for `show`. Null at the end. */
+  get place() {
+    return this.position.place;
   }
 
   /** The message after the "new" line, if the window has it. */
@@ -90,15 +97,15 @@ export class MessageList extends EventTarget {
     this.#moved();
   }
 
-  /** Scroll to a message, or to its neighbour if it is gone. Return its element. */
-  async show(id) {
+  /** Scroll to a message, or to its neighbour if it is gone. Return its element. `offset` is from `place`. */
+  async show(id, offset) {
     if (!this.find(id)) {
       await this.#load({ around: id });
     }
     const { messages } = this;
     const nearest = messages.find(({ dataset }) => dataset.id >= id) ?? messages.at(-1);
     if (nearest) {
-      this.position.show(nearest);
+      this.position.show(nearest, offset);
       this.#moved();
     }
     return this.find(id);
@@ -141,11 +148,14 @@ export class MessageList extends EventTarget {
     this.#loading = loading;
     let page;
     try {
-      page = await insist(channelUrl(this.#channel, `messages?${new URLSearchParams({ ...place, thread: this.thread })}`));
+      const url = channelUrl(this.#channel, `messages?${new URLSearchParams({ ...place, thread: this.thread })}`);
+      page = await insist(url, undefined, { signal: this.#signal });
     } catch (error) {
-      showNotice(error.message);
+      if (!this.#signal.aborted) {
+        showNotice(error.message);
+      }
     }
-    if (this.#loading !== loading) {
+    if (this.#loading !== loading || this.#signal.aborted) {
       return;
     }
     this.#loading = null;
@@ -176,6 +186,7 @@ export class MessageList extends EventTarget {
     const fresh = personalize(parse(html));
     if (present) {
       update(present, fresh);
+      announceShown(present, this.#channel);
       return;
     }
     if (isNew && id >= this.#older) {
@@ -189,6 +200,7 @@ export class MessageList extends EventTarget {
       } else {
         this.element.prepend(fresh);
       }
+      announceShown(fresh, this.#channel);
     }
   }
 

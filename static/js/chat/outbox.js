@@ -4,6 +4,7 @@
 // message is stored once, also if two tabs send it.
 
 import { userName } from "../http.js";
+import { showNotice } from "../notice.js";
 import { channelUrl, insist } from "./requests.js";
 
 const PREFIX = `chat-outbox/${userName}/`;
@@ -14,22 +15,20 @@ const MAX_AGE_DAYS = 3;
 const TAKE_OVER_MS = 5000;
 
 /**
- * An entry is `{id, channel, thread, text, attachments, createdMs}`. The events have one as `detail.entry`: "stored", with the
- * `detail.change` for the lists, and "refused", with `detail.problem`. "change" follows every change of the outbox.
+ * An entry is `{id, channel, thread, text, attachments, alsoToChannel, createdMs}`. The events have one as `detail.entry`:
+ * "stored", with the `detail.change` for the lists, and "refused", with `detail.problem`, which the listener that gives the text
+ * back to the user cancels. "change" follows every change of the outbox.
  */
-export class Outbox extends EventTarget {
+class Outbox extends EventTarget {
   /** Whether the last attempt has got no answer. */
   isDelayed = false;
-  #channel;
   #entries = new Map(); // by id, oldest first
   #isSending = false;
+  #refused = new Set(); // ids
+  #written = new WeakSet(); // the entries that were added on this page
 
-  constructor(channel) {
+  constructor() {
     super();
-    this.#channel = channel;
-    for (const entry of load()) {
-      this.#entries.set(entry.id, entry);
-    }
     addEventListener("storage", ({ key, newValue }) => {
       if (key?.startsWith(PREFIX) && newValue) {
         setTimeout(() => this.#takeOver(key), TAKE_OVER_MS);
@@ -49,16 +48,29 @@ export class Outbox extends EventTarget {
     }
   }
 
-  /** The entries of the page's channel. */
-  get entries() {
-    return [...this.#entries.values()].filter(({ channel }) => channel === this.#channel);
+  entriesOf(channel) {
+    return [...this.#entries.values()].filter((entry) => entry.channel === channel);
   }
 
-  add({ text, attachments = [], thread = "" }) {
+  /** Send the stored entries. One that was refused gets another attempt only when its `channel` is open. */
+  resume(channel) {
+    const isDue = (entry) => !this.#entries.has(entry.id) && (entry.channel === channel || !this.#refused.has(entry.id));
+    for (const entry of load().filter(isDue)) {
+      this.#entries.set(entry.id, entry);
+    }
+    this.#tell("change");
+    this.send();
+  }
+
+  add({ channel, text, attachments = [], thread = "", alsoToChannel = false }) {
     const createdMs = Math.max(Date.now(), ...[...this.#entries.values()].map((each) => each.createdMs + 1));
-    const entry = { id: newId(), channel: this.#channel, thread, text, attachments, createdMs };
-    if (this.entries.length >= MAX_WAITING) {
-      this.#tell("refused", { entry, problem: `${MAX_WAITING} messages are still waiting to be sent. Please try again later.` });
+    const entry = { id: newId(), channel, thread, text, attachments, alsoToChannel, createdMs };
+    this.#written.add(entry);
+    if (this.entriesOf(channel).length >= MAX_WAITING) {
+      const problem = `${MAX_WAITING} messages are still waiting to be sent. Please try again later.`;
+      if (this.#tell("refused", { entry, problem })) {
+        showNotice(`${problem} Not sent: ${text}`);
+      }
       return;
     }
     this.#entries.set(entry.id, entry);
@@ -96,15 +108,15 @@ export class Outbox extends EventTarget {
   }
 
   async #deliver(entry) {
-    const { id, channel, thread, text, attachments, createdMs } = entry;
+    const { id, channel, thread, text, attachments, alsoToChannel, createdMs } = entry;
     if (Date.now() - createdMs > MAX_AGE_DAYS * 24 * 3600 * 1000) {
       this.#refuse(entry, "This message may not have been sent. Please check, and send it again if it is missing.");
       return;
     }
     let change;
     try {
-      const message = { id, thread, text, attachments: attachments.map((each) => each.id) };
-      change = await insist(channelUrl(channel, "messages"), message, () => this.#setDelayed(true));
+      const message = { id, thread, text, attachments: attachments.map((each) => each.id), also_to_channel: alsoToChannel || undefined };
+      change = await insist(channelUrl(channel, "messages"), message, { onFailure: () => this.#setDelayed(true) });
     } catch (error) {
       // With 401 the page is loaded again, and sends the message after the login.
       if (error.status !== 401) {
@@ -114,18 +126,24 @@ export class Outbox extends EventTarget {
     } finally {
       this.#setDelayed(false);
     }
-    if (channel === this.#channel && this.#entries.has(id)) {
+    if (this.#entries.has(id)) {
       this.#tell("stored", { entry, change });
     }
     this.remove(id);
   }
 
   #refuse(entry, problem) {
-    if (entry.channel !== this.#channel) {
-      this.#entries.delete(entry.id); // It stays in the storage for the page of its channel.
-    } else if (this.#entries.has(entry.id)) {
+    if (!this.#entries.has(entry.id)) {
+      return;
+    }
+    if (!this.#tell("refused", { entry, problem })) {
       this.remove(entry.id);
-      this.#tell("refused", { entry, problem });
+      return;
+    }
+    this.#entries.delete(entry.id); // It stays in the storage until its channel is open.
+    this.#refused.add(entry.id);
+    if (this.#written.has(entry)) {
+      showNotice(`${problem} Not sent: ${entry.text}`);
     }
   }
 
@@ -137,9 +155,11 @@ export class Outbox extends EventTarget {
   }
 
   #tell(type, detail) {
-    this.dispatchEvent(new CustomEvent(type, { detail }));
+    return this.dispatchEvent(new CustomEvent(type, { detail, cancelable: true }));
   }
 }
+
+export const outbox = new Outbox();
 
 function load() {
   const keys = Object.keys(localStorage).filter((key) => key.startsWith(PREFIX));

@@ -39,7 +39,7 @@ function sentence(labels) {
   return labels.length === 0 ? "" : `${labels.join(" and ")} ${labels.length === 1 ? "is" : "are"} typing…`;
 }
 
-function showWhoIsTyping(line) {
+export function showWhoIsTyping(line, signal) {
   const typists = new Map(); // name -> { label, at, timer }; without a timer, the user has stopped
   const show = () => {
     line.textContent = sentence([...typists.values()].filter(({ timer }) => timer).map(({ label }) => label));
@@ -53,6 +53,7 @@ function showWhoIsTyping(line) {
     }
   };
   subscribe(`typing:${line.dataset.typing}`, {
+    signal,
     onEvent: ({ typing }) => {
       for (const { name, label, at } of typing) {
         if (name !== userName && typists.get(name)?.at !== at) {
@@ -63,8 +64,7 @@ function showWhoIsTyping(line) {
       show();
     },
   });
-  document.addEventListener("chat-message", ({ detail }) => stop(detail.author));
+  document.addEventListener("chat-message", ({ detail }) => stop(detail.author), { signal });
 }
 
 showWhoIsOnline();
-document.querySelectorAll("[data-typing]").forEach(showWhoIsTyping);

@@ -1,6 +1,5 @@
 // The reader's position in a channel: marks what was seen as read, and places the "new" line.
 
-import { subscribe } from "../events.js";
 import { sessionName } from "../http.js";
 import { clearSeen } from "../notifications.js";
 import { ask, channelUrl } from "./requests.js";
@@ -10,10 +9,15 @@ import { ask, channelUrl } from "./requests.js";
 const MIN_PAUSE_MS = 5000;
 const MAX_PAUSE_MS = 120_000;
 const BEFORE_ALL = "0000000000000000";
+// The server can have rendered a channel before it has stored the position at which the user has left it.
+const STORED_AFTER_MS = 10_000;
+
+const justLeft = new Map(); // channel -> the id of the newest message that was in view
 
 export class Reading {
   #list;
   #channel;
+  #signal;
   #button;
   #seen; // the id of the newest message that was in view
   #stored; // the position that the server has
@@ -23,24 +27,43 @@ export class Reading {
   #pausedUntilMs = -Infinity;
   #hasSeenLine = false;
 
-  /** `list` is the list of the channel, or of a thread. Only the first has a line. */
-  constructor(list, channel) {
+  /** `list` is the list of the channel, or of a thread. Only the first has a line. `signal` aborts when it leaves the page. */
+  constructor(list, channel, signal) {
     const { read = "", unread } = list.root.dataset;
     this.#list = list;
     this.#channel = channel;
     this.#seen = this.#stored = read;
-    const leaving = new AbortController();
-    const look = () => (list.root.isConnected ? this.look() : leaving.abort());
-    list.addEventListener("move", look);
-    document.addEventListener("visibilitychange", look, { signal: leaving.signal });
-    document.addEventListener("news", look, { signal: leaving.signal });
+    this.#signal = signal;
+    const look = () => this.look();
+    list.addEventListener("move", look, { signal });
+    document.addEventListener("visibilitychange", look, { signal });
+    document.addEventListener("news", look, { signal });
     for (const type of ["blur", "beforeunload", "pagehide"]) {
-      addEventListener(type, () => this.#leave(type), { signal: leaving.signal });
+      addEventListener(type, () => this.#leave(type), { signal });
     }
+    signal.addEventListener("abort", () => this.#end());
     if (!list.thread) {
       this.#continueAfterReload();
+      this.#seen = [this.#seen, justLeft.get(channel) ?? ""].sort()[1];
       const isAllSeen = this.#seen > read && this.#seen === list.messages.at(-1)?.dataset.id;
       this.#keepLine(Number(unread) > 0 && !isAllSeen ? this.#seen : null);
+    }
+  }
+
+  /** Whether the user has seen the newest message. */
+  get isAllRead() {
+    return !this.#isHeld && !this.#list.root.matches(".is-past") && this.#seen >= (this.#list.messages.at(-1)?.dataset.id ?? "");
+  }
+
+  #end() {
+    const [channel, seen] = [this.#channel, this.#seen];
+    this.#leave("blur");
+    clearTimeout(this.#pause);
+    if (this.#isHeld) {
+      justLeft.delete(channel);
+    } else if (!this.#list.thread) {
+      justLeft.set(channel, seen);
+      setTimeout(() => justLeft.get(channel) === seen && justLeft.delete(channel), STORED_AFTER_MS);
     }
   }
 
@@ -74,15 +97,13 @@ export class Reading {
       list.firstUnread?.focus();
     });
     list.addEventListener("arrive", ({ detail: message }) => this.#arrive(message));
-    subscribe("channels", {
-      onEvent: ({ channels }) => {
-        // Read on another device
-        if (document.hidden && !this.#isHeld && list.readUpTo !== null && channels[this.#channel]?.unread === 0) {
-          this.#seen = this.#stored = list.messages.at(-1)?.dataset.id ?? this.#seen;
-          this.#setLine(null);
-        }
-      },
-    });
+    document.addEventListener("chat-counts", ({ detail: { channels } }) => {
+      // Read on another device
+      if (document.hidden && !this.#isHeld && list.readUpTo !== null && channels[this.#channel]?.unread === 0) {
+        this.#seen = this.#stored = list.messages.at(-1)?.dataset.id ?? this.#seen;
+        this.#setLine(null);
+      }
+    }, { signal: this.#signal });
     list.readUpTo = readUpTo;
     list.change(() => {});
   }
@@ -172,7 +193,7 @@ export class Reading {
     this.#pauseFor(wasQuiet ? MIN_PAUSE_MS : Math.min(2 * this.#pauseMs, MAX_PAUSE_MS));
     this.#request = ask(channelUrl(this.#channel, "read"), { message, thread: this.#list.thread }, { keepalive: true })
       .then(() => true, (error) => !error.retryable);
-    if (!(await this.#request) && this.#stored === message) {
+    if (!(await this.#request) && this.#stored === message && !this.#signal.aborted) {
       this.#stored = before;
       this.#pauseFor(MIN_PAUSE_MS);
     }

@@ -20,9 +20,13 @@ export async function ask(url, json, options = {}) {
   }
 }
 
-/** Like `ask`, but repeat the request until the server accepts or refuses it. `onFailure()` is called before each pause. */
-export async function insist(url, json, onFailure = () => {}) {
+/**
+ * Like `ask`, but repeat the request until the server accepts or refuses it, or `signal` aborts. `onFailure()` is called before
+ * each pause.
+ */
+export async function insist(url, json, { onFailure = () => {}, signal } = {}) {
   for (let pauseMs = MIN_PAUSE_MS; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
+    signal?.throwIfAborted();
     try {
       return await ask(url, json, { isRepeatable: true });
     } catch (error) {

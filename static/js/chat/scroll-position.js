@@ -15,18 +15,19 @@ export class ScrollPosition {
   #anchors = []; // of the visible messages: [element, its lower edge in the content]
   #top = 0;
 
-  /** `onMove()` is called whenever other messages may have come into view. */
-  constructor(scroller, list, onMove) {
+  /** `onMove()` is called whenever other messages may have come into view, until `signal` aborts. */
+  constructor(scroller, list, onMove, signal) {
     this.#scroller = scroller;
     this.#list = list;
     const moved = () => {
       this.settle();
       onMove();
     };
-    scroller.addEventListener("scroll", moved, { passive: true });
+    scroller.addEventListener("scroll", moved, { passive: true, signal });
     const sizes = new ResizeObserver(moved);
     sizes.observe(scroller);
     sizes.observe(list);
+    signal.addEventListener("abort", () => sizes.disconnect());
   }
 
   get distanceToStart() {
@@ -41,6 +42,12 @@ export class ScrollPosition {
   /** The messages that are at least partly in view. */
   get visible() {
     return this.#anchors.map(([element]) => element);
+  }
+
+  /** The first message in view and the distance of its lower edge from the top, or null at the end of the list. */
+  get place() {
+    const [element, edge] = this.#anchors[0] ?? [];
+    return element && !this.isFollowing ? { id: element.dataset.id, offset: edge - this.#top } : null;
   }
 
   /** Call `change`, which changes the list, and make up for it. */
@@ -63,10 +70,10 @@ export class ScrollPosition {
     this.#restore();
   }
 
-  /** Scroll an element to the upper third. */
-  show(element) {
+  /** Scroll an element to the upper third, or its lower edge to `offset`. */
+  show(element, offset) {
     const room = Math.max(0, this.#scroller.clientHeight - element.offsetHeight);
-    this.#scroller.scrollTop = this.#lowerEdge(element) - element.offsetHeight - room / 3;
+    this.#scroller.scrollTop = this.#lowerEdge(element) - (offset ?? element.offsetHeight + room / 3);
     this.isFollowing = false;
     this.#remember();
   }

@@ -1,41 +1,28 @@
-// The panel beside the messages, with a thread or the pinned messages. The address of the page names what it shows.
+// The panel beside the messages, with a thread or the pinned messages. It opens at once, with the composer of the chosen thread.
 
-import { parse, personalize } from "./message-elements.js";
-import { ask, channelUrl } from "./requests.js";
+import { activate, prepareComposer } from "./composer.js";
+import { focusField } from "./field-focus.js";
+import { announceShown, parse, personalize } from "./message-elements.js";
+import { ask, channelUrl, insist } from "./requests.js";
+import { waitingElement } from "./waiting-messages.js";
 
-/** The event "open" follows when the panel has new contents, and "close" when it is gone. */
+/** The event "load" follows when the panel has got its contents from the server. */
 export class SidePanel extends EventTarget {
+  /** The id of the chosen thread, or "". */
+  thread;
   #timeline;
   #channel;
   #opener = null;
-  #latest = null; // the last request
+  #leaving = new AbortController();
+  #loading = Promise.resolve();
 
-  constructor(timeline, channel) {
+  /** `signal` aborts when the timeline leaves the page. */
+  constructor(timeline, channel, signal) {
     super();
     this.#timeline = timeline;
     this.#channel = channel;
-    timeline.addEventListener("click", (event) => {
-      if (event.target.closest("[data-close-panel]")) {
-        event.preventDefault();
-        this.close();
-      }
-    });
-    // On the window, so that a list of suggestions or an editor gets the key first.
-    addEventListener("keydown", (event) => {
-      const isFree = !event.defaultPrevented && !event.isComposing && !document.querySelector(":popover-open, dialog[open]");
-      if (event.key === "Escape" && isFree && this.element?.contains(event.target)) {
-        this.close();
-      }
-    });
-    addEventListener("popstate", () => {
-      const query = new URLSearchParams(location.search);
-      const place = ["thread", "pins"].find((name) => query.has(name));
-      if (place) {
-        this.#load({ [place]: query.get(place) }).catch(() => location.reload());
-      } else {
-        this.#remove();
-      }
-    });
+    this.thread = this.element?.querySelector(".message-list")?.dataset.thread ?? "";
+    signal.addEventListener("abort", () => this.#leaving.abort());
     this.#showPins();
   }
 
@@ -44,67 +31,101 @@ export class SidePanel extends EventTarget {
   }
 
   get hasPins() {
-    return Boolean(this.element?.querySelector(".pins"));
+    return Boolean(this.element) && !this.thread;
   }
 
-  /** Show `{thread: ID}` or `{pins: 1}`. The browser's back button closes the panel. Throws RequestFailed. */
-  async open(place) {
-    const opener = document.activeElement;
-    const wasOpen = Boolean(this.element);
-    if (await this.#load(place)) {
-      this.#opener = opener.closest(".message") ?? opener;
-      history[wasOpen ? "replaceState" : "pushState"](null, "", `?${new URLSearchParams(place)}`);
-      // A field would open the keyboard of a phone.
-      const field = !matchMedia("(pointer: coarse)").matches && this.element.querySelector("textarea");
-      (field || this.element).focus();
+  /** Aborts when the present contents leave the page. */
+  get signal() {
+    return this.#leaving.signal;
+  }
+
+  /** Show a thread, or with "" the pins. The promise is fulfilled when that is loaded or no longer wanted. Throws RequestFailed. */
+  open(thread) {
+    if (!this.element || thread !== this.thread) {
+      const opener = this.element?.contains(document.activeElement) ? this.#opener : document.activeElement;
+      this.#remove();
+      this.#opener = opener?.closest(".message") ?? opener;
+      this.thread = thread;
+      this.#showOpening();
+      this.#loading = this.#load(this.signal);
     }
+    if (!(thread && this.element.querySelector("form.composer") && focusField())) {
+      this.element.focus();
+    }
+    return this.#loading;
   }
 
   close() {
+    const hadFocus = this.element?.contains(document.activeElement);
     this.#remove();
-    history.replaceState(null, "", location.pathname);
+    if (hadFocus) {
+      const back = this.#opener?.isConnected && this.#opener !== document.body;
+      (back ? this.#opener : this.#timeline.querySelector(".message-scroller")).focus({ preventScroll: true });
+    }
   }
 
   /** Load the list of pins again. */
   async refreshPins() {
+    const { signal } = this;
     const { html } = await ask(channelUrl(this.#channel, "panel?pins=1"));
-    if (this.hasPins) {
-      const [old, fresh] = [this.element, parse(html)].map((panel) => panel.querySelector(".pins"));
+    const old = !signal.aborted && this.element.querySelector(".pins");
+    if (old) {
       if (old.contains(document.activeElement)) {
         this.element.focus();
       }
-      old.replaceChildren(...fresh.children);
+      old.replaceChildren(...parse(html).querySelector(".pins").children);
       this.#showPins();
     }
   }
 
-  async #load(place) {
-    const request = ask(channelUrl(this.#channel, `panel?${new URLSearchParams(place)}`));
-    this.#latest = request;
-    const { html } = await request;
-    if (this.#latest !== request) {
-      return false;
+  #showOpening() {
+    const panel = document.importNode(document.getElementById("opening-panel").content.firstElementChild, true);
+    const [form, messages] = [panel.querySelector("form"), panel.querySelector(".messages")];
+    const channelForm = this.#timeline.querySelector("form.composer");
+    const first = this.#timeline.querySelector(`.message[data-id="${CSS.escape(this.thread)}"]`)?.cloneNode(true);
+    panel.querySelector(this.thread ? "[data-for-pins]" : "[data-for-thread]").remove();
+    if (first) {
+      first.querySelectorAll(".message-tools, .message-editor, .replies").forEach((each) => each.remove());
+      first.removeAttribute("data-id");
+      messages.append(Object.assign(first, { className: "message", inert: true }));
     }
-    this.element?.remove();
-    this.#timeline.append(parse(html));
+    this.#timeline.append(panel);
+    if (this.thread && channelForm) {
+      form.toggleAttribute("data-is-private", "isPrivate" in channelForm.dataset);
+      activate(prepareComposer(form, this.#channel, this.thread));
+      form.addEventListener("chat-send", ({ detail }) => messages.isConnected && messages.append(waitingElement(detail)));
+    } else {
+      form.parentElement.remove();
+    }
+  }
+
+  async #load(signal) {
+    const query = new URLSearchParams(this.thread ? { thread: this.thread } : { pins: 1 });
+    const loaded = await insist(channelUrl(this.#channel, `panel?${query}`), undefined, { signal }).catch((error) => {
+      if (!signal.aborted) {
+        throw error;
+      }
+    });
+    if (signal.aborted) {
+      return;
+    }
+    // The head and the composer stay, with the focus and what the user is typing.
+    const [panel, fresh] = [this.element, parse(loaded.html)];
+    panel.dataset.cursor = fresh.dataset.cursor;
+    panel.querySelector(".is-opening").replaceWith(...fresh.querySelectorAll(":scope > :not(.side-panel-head, .message-writing)"));
     this.#showPins();
-    this.dispatchEvent(new Event("open"));
-    return true;
+    this.dispatchEvent(new Event("load"));
   }
 
   #remove() {
-    const hadFocus = this.element?.contains(document.activeElement);
-    this.#latest = null;
+    this.#leaving.abort();
+    this.#leaving = new AbortController();
+    this.#loading = Promise.resolve();
     this.element?.remove();
-    if (hadFocus) {
-      (this.#opener?.isConnected ? this.#opener : this.#timeline.querySelector(".message-scroller")).focus({ preventScroll: true });
-    }
-    this.dispatchEvent(new Event("close"));
+    this.thread = "";
   }
 
   #showPins() {
-    if (this.hasPins) {
-      this.element.querySelectorAll(".message").forEach(personalize);
-    }
+    this.element?.querySelectorAll(".pins .message").forEach((message) => announceShown(personalize(message), this.#channel));
   }
 }

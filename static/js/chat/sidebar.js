@@ -2,19 +2,28 @@
 
 import { subscribe } from "../events.js";
 import { request } from "../http.js";
+import { hasDraft } from "./drafts.js";
 
 const MAX_COUNT = 999;
 
-export class Sidebar {
+const openChannel = () => document.querySelector(".channel[data-channel]")?.dataset.channel ?? "";
+const idsIn = (root) => String([...root.querySelectorAll("#channels [data-id]")].map((link) => link.dataset.id));
+
+/** The event "rename" has the new path of the open channel. The document gets "chat-counts" with each event of the topic. */
+export class Sidebar extends EventTarget {
   #root;
   #counts = {}; // of the latest event, by the ids of the channels
   #version; // of the list in the latest event; null if the page may have missed a change
   #news = []; // the keys of the user's notifications
   #latest = 0; // number of the latest request
+  #chosen; // the id of the chosen channel, or ""
 
   constructor(root) {
+    super();
     this.#root = root;
-    root.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+    this.#select(openChannel(), location);
+    this.#showDrafts();
+    document.addEventListener("chat-draft", () => this.#showDrafts());
     document.addEventListener("news", ({ detail }) => {
       this.#news = detail;
       this.#showCounts();
@@ -41,10 +50,33 @@ export class Sidebar {
     others.find((link) => !onlyUnread || link.matches(".unread:not(.is-muted)"))?.click();
   }
 
+  /** Mark the link of an address as the current one. Return it if it is that of a channel. */
+  choose(url) {
+    const path = url.pathname.replace(/\/details$/, "").replace(/^\/chat$/, "/chat/c/general");
+    const link = this.links.find(({ pathname, dataset }) => [pathname, `/chat/c/${dataset.id}`, dataset.key.replace("@", "/chat/with/")].includes(path));
+    this.#select(link?.dataset.id ?? "", url);
+    return link;
+  }
+
+  /** Take note of a page whose pane is now shown. Its list can have a further channel, which is hidden or archived. */
+  compare(page, url) {
+    this.#select(openChannel(), url);
+    if (idsIn(page) !== idsIn(document)) {
+      this.load();
+    }
+  }
+
+  /** Show a channel as read before the server knows it. */
+  showRead(id) {
+    if (id in this.#counts) {
+      this.#counts[id] = { ...this.#counts[id], unread: 0 };
+      this.#showCounts();
+    }
+  }
+
   async load() {
     this.#latest += 1;
-    const number = this.#latest;
-    const channel = document.querySelector(".channel[data-channel]")?.dataset.channel ?? "";
+    const [number, channel] = [this.#latest, openChannel()];
     const template = document.createElement("template");
     try {
       template.innerHTML = await (await request(`/chat/frame?channel=${channel}`)).text();
@@ -52,13 +84,49 @@ export class Sidebar {
       this.#version = null; // The next event tries again.
       return;
     }
-    if (number === this.#latest) {
-      [...template.content.children].forEach(replacePart);
-      this.#showCounts();
+    if (number !== this.#latest) {
+      return;
+    }
+    if (channel !== openChannel()) {
+      await this.load();
+      return;
+    }
+    const [old, about] = [document, template.content].map((root) => root.querySelector('[data-part="about"]')?.dataset.url);
+    [...template.content.children].forEach(replacePart);
+    if (about && about !== old && location.pathname === old) {
+      this.dispatchEvent(new CustomEvent("rename", { detail: about }));
+    }
+    this.#markCurrent(location);
+    this.#showCounts();
+    this.#showDrafts();
+  }
+
+  #select(id, url) {
+    this.#chosen = id;
+    this.#markCurrent(url);
+    this.#root.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+  }
+
+  #markCurrent({ pathname }) {
+    for (const link of this.#root.querySelectorAll(".channel-link:not(.is-action)")) {
+      const isCurrent = link.dataset.id ? link.dataset.id === this.#chosen : link.pathname === pathname;
+      link.ariaCurrent = isCurrent ? "page" : null;
     }
   }
 
-  #follow({ channels, version }) {
+  #showDrafts() {
+    const mark = document.getElementById("draft-mark").content.firstElementChild;
+    for (const link of this.links) {
+      link.querySelector(".draft-mark")?.remove();
+      if (hasDraft(link.dataset.id, "")) {
+        link.querySelector(".badge").before(mark.cloneNode(true));
+      }
+    }
+  }
+
+  #follow(data) {
+    const { channels, version } = data;
+    document.dispatchEvent(new CustomEvent("chat-counts", { detail: data }));
     this.#counts = channels;
     this.#showCounts();
     const isCurrent = this.#version === undefined ? this.#shows(channels) : version === this.#version;
@@ -102,12 +170,9 @@ function replacePart(part) {
   if (!old) {
     return;
   }
-  const { name, state, url } = part.dataset;
+  const { name, state } = part.dataset;
   if (state !== old.dataset.state && !document.querySelector(".channel-page")) {
     location.reload(); // The channel was archived or opened again, which changes what every message offers.
-  }
-  if (url !== old.dataset.url && location.pathname === old.dataset.url) {
-    history.replaceState(history.state, "", url + location.search); // It was renamed.
   }
   if (name !== old.dataset.name) {
     showNewName(`#${old.dataset.name}`, `#${name}`);

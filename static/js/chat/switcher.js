@@ -1,12 +1,23 @@
 // The dialog that leads to a channel or person. The user's own channels are found at once; the server adds the others.
 
 import { request } from "../http.js";
+import { replaceText } from "./completion.js";
 
 const DELAY_MS = 100;
 const MAX_OWN = 12;
+// Stands for Enter in the field, which cannot hold a line break.
+const SENT = "↵";
 
 const fold = (text) => text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
 const isOfSeveralPeople = ({ dataset }) => dataset.id.startsWith("D") && !dataset.key.startsWith("@");
+
+/** Put a text into the composer. The user could not see the channel yet, so they have to send it with another Enter. */
+function typeAhead(text) {
+  const field = document.querySelector(".message-writing textarea");
+  if (field && text.replaceAll(SENT, "")) {
+    replaceText(field, field.value.length, field.value.length, text.replaceAll(SENT, "\n").replace(/^\n+|\n+$/g, ""));
+  }
+}
 
 export class Switcher {
   #dialog;
@@ -17,6 +28,7 @@ export class Switcher {
   #selected = 0;
   #latest = 0; // number of the latest search
   #searching = Promise.resolve();
+  #isChosen = false; // whether Enter waits for the results
 
   constructor(dialog, sidebar) {
     this.#dialog = dialog;
@@ -24,13 +36,14 @@ export class Switcher {
     this.#input = dialog.querySelector("input");
     this.#options = dialog.querySelector('[role="listbox"]');
     this.#status = dialog.querySelector('[role="status"]');
-    this.#input.addEventListener("input", () => this.#search());
+    this.#input.addEventListener("input", () => this.#isChosen || this.#search());
     this.#input.addEventListener("keydown", (event) => this.#onKey(event));
-    dialog.addEventListener("click", ({ target }) => target === dialog && dialog.close());
+    dialog.addEventListener("click", ({ target }) => (target === dialog || target.closest("a")) && dialog.close());
   }
 
   open() {
     this.#input.value = "";
+    this.#isChosen = false;
     this.#search();
     this.#dialog.showModal();
   }
@@ -42,10 +55,29 @@ export class Switcher {
       this.#select(this.#selected + step);
     } else if (event.key === "Enter" && !event.isComposing) {
       event.preventDefault();
-      if (!this.#options.firstElementChild) {
-        await this.#searching;
+      if (this.#isChosen) {
+        this.#input.value += SENT;
+      } else {
+        await this.#choose();
       }
-      this.#options.children[this.#selected]?.click();
+    }
+  }
+
+  /** Open the selected result. What is typed while the results are loaded is meant for that channel. */
+  async #choose() {
+    const query = this.#input.value;
+    if (!this.#options.firstElementChild) {
+      this.#isChosen = true;
+      await this.#searching;
+      this.#isChosen = false;
+    }
+    const [option, typed] = [this.#options.children[this.#selected], this.#input.value];
+    if (option && this.#dialog.open && typed.startsWith(query)) {
+      option.click();
+      typeAhead(typed.slice(query.length));
+    } else if (typed !== query) {
+      this.#input.value = typed.replaceAll(SENT, " ");
+      this.#search();
     }
   }
 

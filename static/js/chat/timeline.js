@@ -1,17 +1,21 @@
 // The messages of a channel's page. This module connects the lists with the feed, the outbox and the user's actions.
 
-import { hideNotice, showNotice } from "../notice.js";
-import { activate, restore } from "./composer.js";
+import { isPlainClick } from "../navigation.js";
+import { showNotice } from "../notice.js";
+import { restore } from "./composer.js";
 import { Deletion } from "./deletion.js";
+import { hasDraft, readDraft, saveDraft } from "./drafts.js";
 import { pickEmoji } from "./emoji-picker.js";
 import { Feed } from "./feed.js";
-import { keepFieldReady } from "./field-focus.js";
+import { focusField } from "./field-focus.js";
+import { MessageChanges, noticeCloser } from "./message-changes.js";
 import { MessageControls } from "./message-controls.js";
 import { MessageEditor } from "./message-editor.js";
 import { MessageList } from "./message-list.js";
-import { Outbox } from "./outbox.js";
+import { outbox } from "./outbox.js";
+import { savePosition, savedPosition } from "./positions.js";
+import { showWhoIsTyping } from "./presence.js";
 import { Reading } from "./reading.js";
-import { ask, channelUrl } from "./requests.js";
 import { SidePanel } from "./side-panel.js";
 import { showWaiting } from "./waiting-messages.js";
 
@@ -20,39 +24,86 @@ const NOTICE_MS = 2000;
 
 const composerOf = (list) => list?.root.parentElement.querySelector(":scope > .message-writing form");
 
-class Timeline {
+export class Timeline {
   #root;
   #channel;
+  #navigation;
+  #signal;
   #feed;
-  #outbox;
   #panel;
+  #changes;
   #editor;
   #deletion;
   #main;
   #reading;
   #thread = null; // the list in the side panel
 
-  constructor(root) {
-    const { channel, cursor, linked } = root.dataset;
-    const catchUp = () => this.#feed.catchUp();
+  /** `signal` aborts when `root` leaves the page. If the user `isWriting`, a linked message does not take the focus. */
+  constructor(root, { navigation, signal, isWriting }) {
+    const { channel, cursor } = root.dataset;
+    const [lists, catchUp] = [() => this.#lists, () => this.#feed.catchUp()];
     this.#root = root;
     this.#channel = channel;
-    this.#feed = new Feed(channel, cursor);
-    this.#outbox = new Outbox(channel);
-    this.#panel = new SidePanel(root, channel);
-    this.#editor = new MessageEditor(channel, catchUp);
-    this.#deletion = new Deletion(channel, () => this.#lists, catchUp);
-    this.#main = this.#adopt(root.querySelector(".message-list"));
-    this.#reading = "isMember" in root.dataset ? new Reading(this.#main, channel) : null;
+    this.#navigation = navigation;
+    this.#signal = signal;
+    this.#feed = new Feed(channel, cursor, signal);
+    this.#panel = new SidePanel(root, channel, signal);
+    this.#changes = new MessageChanges(channel, lists, catchUp, signal);
+    this.#editor = new MessageEditor(channel, this.#changes);
+    this.#deletion = new Deletion(channel, lists, catchUp, signal);
+    this.#main = this.#adopt(root.querySelector(".message-list"), signal);
+    this.#reading = "isMember" in root.dataset ? new Reading(this.#main, channel, signal) : null;
     this.#adoptThread();
-    new MessageControls(root, (...what) => attempt(() => this.#perform(...what)));
+    new MessageControls(root, (...what) => attempt(() => this.#perform(...what)), signal);
     this.#followFeed();
-    this.#sendMessages();
-    this.#followLinks();
-    root.addEventListener("keydown", (event) => this.#editLast(event));
-    keepFieldReady(root);
-    if (linked) {
-      attempt(() => this.#reveal(linked));
+    this.#followOutbox();
+    this.#followControls();
+    this.#markDrafts();
+    showWhoIsTyping(root.querySelector("[data-typing]"), signal);
+    this.#showFirst(isWriting);
+  }
+
+  /** Whether the user has seen the newest message. */
+  get isRead() {
+    return Boolean(this.#reading?.isAllRead);
+  }
+
+  /** Return whether an address belongs to this channel. */
+  has({ pathname }) {
+    return [this.#path, `/chat/c/${this.#channel}`].includes(pathname === "/chat" ? "/chat/c/general" : pathname);
+  }
+
+  /** Show the message, thread or pins that an address of this channel names. */
+  follow({ searchParams: query }) {
+    if (query.get("m")) {
+      attempt(() => this.#reveal(query.get("m")));
+    } else if (query.get("thread") || query.get("pins")) {
+      attempt(() => this.#openPanel(query.get("thread") ?? ""));
+    } else {
+      this.#closePanel();
+      if (document.activeElement.closest(".channels") || document.activeElement === document.body) {
+        focusField();
+      }
+    }
+  }
+
+  get #path() {
+    return this.#root.closest(".channel").querySelector('[data-part="about"]').dataset.url;
+  }
+
+  #go(query = "", options = {}) {
+    this.#navigation.go(this.#path + query, options);
+  }
+
+  #showFirst(isWriting) {
+    const query = new URLSearchParams(location.search);
+    const position = savedPosition(this.#channel, "");
+    if (query.get("m")) {
+      attempt(() => this.#reveal(query.get("m"), { isWriting }));
+    } else if (position && !query.has("before") && !query.has("after")) {
+      this.#main.show(position.id, position.offset);
+    } else if (this.#root.dataset.linked) {
+      this.#main.showNewest(); // The page was loaded for a position, but the user has sent a message meanwhile.
     } else if (this.#main.firstUnread) {
       this.#main.show(this.#main.firstUnread.dataset.id);
     }
@@ -66,23 +117,47 @@ class Timeline {
     return this.#lists.find((list) => list.thread === thread);
   }
 
-  #adopt(element) {
-    const list = new MessageList(element, this.#channel);
-    showWaiting(list, this.#outbox);
+  #adopt(element, signal) {
+    const list = new MessageList(element, this.#channel, signal);
+    const save = () => savePosition(this.#channel, list);
+    showWaiting(list, this.#channel, signal);
     this.#editor.resume(list);
     list.addEventListener("arrive", ({ detail }) => this.#announce(detail));
+    addEventListener("pagehide", save, { signal });
+    signal.addEventListener("abort", save);
     return list;
   }
 
   #adoptThread() {
-    const element = this.#panel.element?.querySelector(".message-list");
-    this.#thread = element ? this.#adopt(element) : null;
-    if (this.#thread) {
-      new Reading(this.#thread, this.#channel).look();
+    const { element, signal, thread } = this.#panel;
+    if (thread) {
+      const position = savedPosition(this.#channel, thread);
+      this.#thread = this.#adopt(element.querySelector(".message-list"), signal);
+      signal.addEventListener("abort", () => { this.#thread = null; });
+      if (position && !new URLSearchParams(location.search).has("m")) {
+        this.#thread.show(position.id, position.offset);
+      }
+      new Reading(this.#thread, this.#channel, signal).look();
     }
-    if (composerOf(this.#thread)) {
-      activate(composerOf(this.#thread));
+  }
+
+  /** Show a thread, or with "" the pins. If the thread is gone, its draft moves to the channel's field. */
+  async #openPanel(thread) {
+    try {
+      await this.#panel.open(thread);
+    } catch (error) {
+      this.#go("", { replace: true });
+      if (error.status === 404 && thread && hasDraft(this.#channel, thread) && composerOf(this.#main)) {
+        restore(composerOf(this.#main), readDraft(this.#channel, thread), error.message);
+        saveDraft(this.#channel, thread, { text: "", attachments: [] });
+      }
+      throw error;
     }
+  }
+
+  #closePanel() {
+    this.#panel.close();
+    this.#reading?.look();
   }
 
   #followFeed() {
@@ -97,114 +172,127 @@ class Timeline {
       }
     });
     this.#feed.addEventListener("reset", () => this.#lists.forEach((list) => list.reload()));
-    this.#panel.addEventListener("open", () => {
+    this.#panel.addEventListener("load", () => {
       this.#adoptThread();
       // The feed has moved on while the panel was loaded.
-      if (this.#thread && this.#feed.hasPassed(this.#panel.element.dataset.cursor)) {
-        this.#thread.reload();
+      if (this.#feed.hasPassed(this.#panel.element.dataset.cursor)) {
+        attempt(() => (this.#thread ? this.#thread.reload() : this.#panel.refreshPins()));
       }
-    });
-    this.#panel.addEventListener("close", () => {
-      this.#adoptThread();
-      this.#reading?.look();
     });
   }
 
-  #sendMessages() {
-    this.#root.addEventListener("chat-send", ({ detail }) => {
-      if (!detail.thread) {
+  #followOutbox() {
+    const listen = (type, listener) => outbox.addEventListener(type, (event) => {
+      if (event.detail.entry.channel === this.#channel) {
+        listener(event);
+      }
+    }, { signal: this.#signal });
+    this.#root.addEventListener("chat-send", ({ detail: { thread } }) => {
+      if (!thread) {
         this.#reading?.finish();
       }
-      // The composer empties its field after this event, and a refusal fills it again.
-      queueMicrotask(() => this.#outbox.add(detail));
-      this.#listOf(detail.thread ?? "")?.showNewest();
+      savePosition(this.#channel, { thread });
+      this.#listOf(thread)?.showNewest();
     });
-    this.#outbox.addEventListener("stored", ({ detail: { entry, change } }) => {
+    listen("stored", ({ detail: { entry, change } }) => {
       const list = this.#listOf(entry.thread);
       // What the feed has brought can be newer.
       if (list && !list.find(change.id)) {
         list.apply([change]);
       }
     });
-    this.#outbox.addEventListener("refused", ({ detail }) => this.#giveBack(detail));
-    this.#outbox.send();
+    listen("refused", (event) => {
+      event.preventDefault();
+      this.#giveBack(event.detail);
+    });
   }
 
-  async #giveBack({ entry, problem }) {
-    if (!this.#listOf(entry.thread)) {
-      await attempt(() => this.#panel.open({ thread: entry.thread }));
+  #giveBack({ entry, problem }) {
+    if (entry.thread && entry.thread !== this.#panel.thread) {
+      this.#go(`?thread=${entry.thread}`);
     }
-    const form = composerOf(this.#listOf(entry.thread)) ?? composerOf(this.#main);
-    if (form?.isConnected) {
+    const form = entry.thread ? this.#panel.element?.querySelector("form.composer") : composerOf(this.#main);
+    if (form) {
       restore(form, entry, problem);
     } else {
       showNotice(`${problem} Not sent: ${entry.text}`);
     }
   }
 
-  /** Open threads, pins and links to messages of this channel without loading another page. */
-  #followLinks() {
-    document.addEventListener("click", (event) => {
-      const link = event.target.closest("a[href]");
-      const isPlain = !(event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
-      const isHere = link?.origin === location.origin && [location.pathname, `/chat/c/${this.#channel}`].includes(link.pathname);
-      if (!isPlain || !(isHere || link?.matches("[data-pins]"))) {
+  #followControls() {
+    this.#root.closest(".channel").addEventListener("click", (event) => {
+      const link = event.target.closest("[data-close-panel], [data-pins], .more-messages a");
+      if (!link || !isPlainClick(event)) {
         return;
       }
-      const query = Object.fromEntries(new URLSearchParams(link.search));
-      const follow = (action) => {
-        event.preventDefault();
-        attempt(action);
-      };
-      if (query.m) {
-        follow(() => this.#reveal(query.m));
-      } else if (query.before || query.after) {
-        follow(() => this.#listOf(query.thread ?? "").show(query.before ?? query.after));
-      } else if (query.thread) {
-        follow(() => this.#panel.open({ thread: query.thread }));
-      } else if (query.pins) {
-        follow(() => (this.#panel.hasPins ? this.#panel.close() : this.#panel.open({ pins: 1 })));
+      event.preventDefault();
+      if (link.closest(".more-messages")) {
+        const query = new URLSearchParams(link.search);
+        this.#listOf(query.get("thread") ?? "").show(query.get("before") ?? query.get("after"));
+      } else {
+        this.#go(link.matches("[data-pins]") && !this.#panel.hasPins ? "?pins=1" : "");
       }
     });
+    this.#root.addEventListener("keydown", (event) => this.#editLast(event));
+    // On the window, so that a list of suggestions or an editor gets the key first.
+    addEventListener("keydown", (event) => {
+      const isFree = !event.defaultPrevented && !event.isComposing && !document.querySelector(":popover-open, dialog[open]");
+      if (event.key === "Escape" && isFree && this.#panel.element?.contains(event.target)) {
+        this.#go();
+      }
+    }, { signal: this.#signal });
+  }
+
+  /** Put a link below each message whose thread has a draft. */
+  #markDrafts() {
+    const mark = (message) => {
+      const { id } = message.dataset;
+      message.querySelector(".thread-draft")?.remove();
+      if (message.closest(".message-column") && hasDraft(this.#channel, id)) {
+        const link = document.getElementById("changed-parts").content.querySelector(".thread-draft").cloneNode(true);
+        message.querySelector(".message-foot").append(Object.assign(link, { href: `/chat/c/${this.#channel}?thread=${id}` }));
+      }
+    };
+    const markAll = () => this.#main.messages.forEach(mark);
+    document.addEventListener("chat-draft", markAll, { signal: this.#signal });
+    document.addEventListener("chat-shown", ({ detail }) => mark(detail.message), { signal: this.#signal });
+    markAll();
   }
 
   /** Show a message among its neighbours, and a reply in its thread. */
-  async #reveal(id) {
-    const thread = id.includes("-") ? id.split("-")[0] : "";
+  async #reveal(id, { isWriting = false } = {}) {
+    const [thread, address] = [id.includes("-") ? id.split("-")[0] : "", location.href];
     if (thread) {
-      await this.#main.show(thread);
-      if (!this.#listOf(thread)) {
-        await this.#panel.open({ thread });
-      }
-    } else if (getComputedStyle(this.#main.root).visibility !== "visible") {
-      this.#panel.close();
+      await Promise.all([this.#openPanel(thread), this.#main.show(thread)]);
+    } else if (this.#panel.thread || getComputedStyle(this.#main.root).visibility !== "visible") {
+      this.#closePanel();
     }
     const message = await this.#listOf(thread)?.show(id);
+    if (location.href !== address) {
+      return; // The user has chosen something else.
+    }
     this.#root.querySelector(".is-linked")?.classList.remove("is-linked");
-    if (message) {
-      message.classList.add("is-linked");
-      message.focus({ preventScroll: true });
-    } else {
+    if (!message) {
       showNotice("This message has been deleted.");
+      return;
+    }
+    message.classList.add("is-linked");
+    if (!isWriting && !(thread && document.activeElement.matches("textarea") && document.activeElement.value)) {
+      message.focus({ preventScroll: true });
     }
   }
 
   async #perform(action, message, button) {
     const { id } = message.dataset;
-    const change = async (path, json) => {
-      await ask(channelUrl(this.#channel, `messages/${id}/${path}`), json);
-      await this.#feed.catchUp();
-    };
     switch (action) {
       case "react": {
         const emoji = button.dataset.emoji ?? await pickEmoji(button);
-        const isOwn = [...message.querySelectorAll('[aria-pressed="true"]')].some((each) => each.dataset.emoji === emoji);
-        return emoji && change("reactions", { emoji, on: !isOwn });
+        return emoji && this.#changes.react(message, emoji);
       }
       case "pin":
-        return change("pin", { on: !("pinned" in message.dataset) });
+        return this.#changes.pin(message);
       case "thread":
-        return this.#panel.open({ thread: id });
+        return this.#go(`?thread=${(message.dataset.copyOf ?? id).split("-")[0]}`);
       case "edit":
         return this.#editor.open(message);
       case "delete":
@@ -213,6 +301,8 @@ class Timeline {
         return this.#reading.markUnread(id);
       case "copy":
         return copy(message.querySelector(".message-time").href);
+      default:
+        return document.dispatchEvent(new CustomEvent("chat-action", { detail: { action, message, button, channel: this.#channel } }));
     }
   }
 
@@ -252,7 +342,5 @@ async function attempt(action) {
 async function copy(link) {
   await navigator.clipboard.writeText(link);
   showNotice("Link copied");
-  setTimeout(() => document.querySelector("[data-notice] span")?.textContent === "Link copied" && hideNotice(), NOTICE_MS);
+  setTimeout(noticeCloser(), NOTICE_MS);
 }
-
-new Timeline(document.querySelector(".timeline"));

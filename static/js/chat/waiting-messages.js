@@ -1,23 +1,21 @@
 // Shows the entries of the outbox below the stored messages.
 
-/** Keep a list up to date with the outbox, until the list leaves the page. */
-export function showWaiting(list, outbox) {
-  const template = document.querySelector("#waiting-message").content.firstElementChild;
+import { outbox } from "./outbox.js";
+
+export function waitingElement({ text, attachments = [], thread = "", createdMs = Date.now() }) {
+  const element = document.importNode(document.querySelector("#waiting-message").content.firstElementChild, true);
+  Object.assign(element.dataset, { sent: createdMs / 1000, thread });
+  element.querySelector(".message-content").textContent = [text, ...attachments.map(({ name }) => name)].filter(Boolean).join("\n");
+  return element;
+}
+
+/** Keep a list up to date with the outbox, until `signal` aborts. */
+export function showWaiting(list, channel, signal) {
   const elements = new Map(); // by the id of the entry
 
-  function create({ text, attachments, createdMs }) {
-    const element = document.importNode(template, true);
-    Object.assign(element.dataset, { sent: createdMs / 1000, thread: list.thread });
-    element.querySelector(".message-content").textContent = [text, ...attachments.map(({ name }) => name)].filter(Boolean).join("\n");
-    return element;
-  }
-
   function render() {
-    if (!list.root.isConnected) {
-      outbox.removeEventListener("change", render);
-      return;
-    }
-    const entries = outbox.entries.filter(({ thread }) => thread === list.thread);
+    dropStored();
+    const entries = outbox.entriesOf(channel).filter(({ thread }) => thread === list.thread);
     list.change(() => {
       for (const [id, element] of elements) {
         if (!entries.some((entry) => entry.id === id)) {
@@ -26,7 +24,7 @@ export function showWaiting(list, outbox) {
         }
       }
       for (const entry of entries.filter(({ id }) => !elements.has(id))) {
-        elements.set(entry.id, list.element.appendChild(create(entry)));
+        elements.set(entry.id, list.element.appendChild(waitingElement(entry)));
       }
       list.root.classList.toggle("is-delayed", outbox.isDelayed);
     });
@@ -34,15 +32,14 @@ export function showWaiting(list, outbox) {
 
   // A message can arrive before the response to its request, or be on the page after a reload.
   function dropStored() {
-    for (const { id } of outbox.entries) {
+    for (const { id } of outbox.entriesOf(channel)) {
       if (list.element.querySelector(`.is-own[data-client-id="${id}"]`)) {
         outbox.remove(id);
       }
     }
   }
 
-  outbox.addEventListener("change", render);
+  outbox.addEventListener("change", render, { signal });
   list.addEventListener("show", dropStored);
-  dropStored();
   render();
 }
