@@ -110,6 +110,7 @@ class ThreeMachinesTests(SynchronousTestCase):
             f" --set smtp.private_mx_networks={OUTSIDE}/32",
         )
         self.assertRegex(output, rf"add +MX:{DOMAIN}")
+        self.assertEqual(output.count("v=DMARC1"), 1)
         self.assertIn("Everything is set up", output)
         self.assertEqual(self.bind.lookup(f"_acme-challenge.{HOST}", "TXT"), [])
         joins = re.findall(join.replace("TOKEN", r"\S+"), output)

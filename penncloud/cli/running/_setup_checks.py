@@ -32,10 +32,15 @@ async def check_cloud(cloud: Cloud, arguments: argparse.Namespace) -> bool:
         cloud, arguments, cluster.domain, smtp.hostname or cluster.acme_names[0]
     )
     checks = await checker.check()
-    print(
-        f"\nDNS records of {cluster.domain}:\n{records_as_text(checks, await checker.advice())}\n"
-    )
-    lacking = {each.type for each in checks if each.status != "ok"}
+    failed = [each for each in checks if each.status != "ok"]
+    # With a provider, the list of changes has shown the records already.
+    if shown := checks if report is None else failed:
+        print(f"\nDNS records of {cluster.domain}:\n{records_as_text(shown)}\n")
+    else:
+        print(f"\nName servers have the records of {cluster.domain}.")
+    for each in await checker.advice():
+        print(f"Advice: {each}\n")
+    lacking = {each.type for each in failed}
     if lacking - {"PTR"}:
         print(_remedy(report))
     if "PTR" in lacking:
