@@ -55,8 +55,5 @@ class RealClientsTests(SynchronousTestCase):
     def test_the_machine_with_the_floating_address_loses_power(self):
         self.check("--floating", "--faults=power")
 
-    def test_all_faults_with_dns(self):
-        self.check()
-
-    if not IS_LONG:
-        test_all_faults_with_dns.skip = "only with --long"
+    def test_a_machine_in_dns_is_cut_off(self):
+        self.check("--faults", "cut", *(("power", "upgrade") if IS_LONG else ()))

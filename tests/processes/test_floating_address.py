@@ -14,7 +14,6 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 from penncloud.deploy.serving import public_ports, withdrawn
 from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
-from tests.long import IS_LONG
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.user import User
@@ -103,10 +102,6 @@ class MachineTests(SynchronousTestCase):
         self.assertIs(self.successor_of(second), self.first)
         logs = "".join(each.read_text() for each in (second.layout.root / "logs").iterdir())
         self.assertFalse(f"has taken {ADDRESS}" in logs)
-
-    if not IS_LONG:
-        test_machines_agree_if_a_firewall_blocks_vrrp.skip = "only with --long"
-        test_the_holder_hangs_and_then_loses_power.skip = "only with --long"
 
 
 class SystemdTests(SynchronousTestCase):

@@ -7,7 +7,6 @@ from twisted.trial.unittest import SkipTest
 from tests.deploy.dns.servers import ZONES, Bind
 from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
-from tests.long import IS_LONG
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.test_postgres_machines import PostgresCase
 from tests.processes.test_upgrade_cluster import retry
@@ -19,8 +18,6 @@ ADDRESS = "10.77.0.50"
 
 @disaster
 class AddressTests(PostgresCase):
-    skip = PostgresCase.skip or (None if IS_LONG else "runs with --long")
-
     def test_the_survivor_takes_the_dead_machine_out_of_dns(self):
         bind, domain = Bind(self), ZONES[0]
         server = bind.provider.server

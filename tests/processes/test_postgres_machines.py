@@ -13,7 +13,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import current_value
 from tests.disasters import disaster
-from tests.long import IS_LONG
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import ROOT
 from tests.processes.machines import PASSWORD, Load, Machines
@@ -93,9 +92,7 @@ class ReplacementTests(PostgresCase):
 
 
 @disaster
-class LongTests(PostgresCase):
-    skip = PostgresCase.skip or (None if IS_LONG else "runs with --long")
-
+class ChangingCloudTests(PostgresCase):
     def test_a_machine_that_was_removed_while_it_was_away_stops_its_servers(self):
         first = self.machines.up(*self.options)
         second = self.machines.join(first)

@@ -10,8 +10,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
+from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
-from tests.long import IS_LONG
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.user import ROOT, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -19,9 +19,8 @@ from tests.waiting import PATIENCE_S, wait_until
 CONTENT = os.urandom(1000) * 20_000
 
 
+@disaster
 class SurvivorTests(SynchronousTestCase):
-    skip = None if IS_LONG else "takes minutes"
-
     def test_connections_through_a_survivor_stay(self):
         try:
             machines = Machines(self, namespaces=True)
