@@ -10,6 +10,8 @@
 - `sharing`: who may use a mailbox; the mailboxes of groups
 - `conversations`, `search`, `notifications`: grouping, finding and announcing messages
 - `sending`, `sending_limits`, `queue`: drafts, outgoing mail and vacation replies
+- `later`: snoozed and scheduled messages
+- `unsubscribing`: leaving mailing lists
 - `storage`: the bodies of messages
 - `upkeep`: jobs, and what expires
 - `imports`, `export`, `backups`, `leaving`: all mail of an owner at once

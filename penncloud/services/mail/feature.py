@@ -39,6 +39,8 @@ from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.imports.importer import IMPORT_ROWS, Importer, Observer
 from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.junk.storage import ADVISERS, LEARNED
+from penncloud.services.mail.later.job import LATER
+from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.leaving.deletion import delete_mailbox
 from penncloud.services.mail.leaving.transfer import MailTransfer
 from penncloud.services.mail.legacy import OLD_FORMATS, convert, move_sender_name
@@ -63,6 +65,7 @@ from penncloud.services.mail.settings.rules import Rules
 from penncloud.services.mail.settings.sender_names import SENDER_NAMES, SenderNames
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
+from penncloud.services.mail.unsubscribing import Unsubscribing
 from penncloud.services.mail.upkeep.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.upkeep.jobs import MailboxJobs
 
@@ -120,6 +123,10 @@ class MailFeature(Feature):
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.calendar_mail = CalendarMail(environment, self.addresses, self.outbox)
         self.drafts = Drafts(common.quotas, cluster.max_message_bytes)
+        self.scheduling = Scheduling(
+            common, self.mailbox, self.sending, self.outbox, self.drafts, self.notices
+        )
+        self.unsubscribing = Unsubscribing(common)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)
         self._results = MailResults(common, self.bodies, self.addresses, self.shared)
         self.garbage_collector = GarbageCollector(
@@ -165,11 +172,12 @@ class MailFeature(Feature):
         return self.calendar_mail, self.notices
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        jobs = MailboxJobs(self._common, self.mailbox)
+        jobs = MailboxJobs(self._common, self.mailbox, self.scheduling)
         return {
             UPKEEP: jobs.keep_up,
             INDEXING: jobs.index_new,
             GROUPING: jobs.group,
+            LATER: jobs.follow_time,
             COLLECTION: self.garbage_collector.run,
             TRAINING_JOB: None,
         }
@@ -188,9 +196,15 @@ class MailFeature(Feature):
         await self.shared.follow_member(group, user, is_member=is_member)
 
     async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
-        if not is_complete or not await self.mailbox(user).row.is_in_use():
+        if not await self.mailbox(user).row.is_in_use():
             return {}
-        return {"forwarding_addresses": await self.rules.end_forwarding(self.mailbox(user))}
+        ended = {"scheduled_messages": await self.scheduling.revoke(user)}
+        if is_complete:
+            ended["forwarding_addresses"] = await self.rules.end_forwarding(self.mailbox(user))
+        return ended
+
+    async def account_disabled(self, user: str) -> None:
+        await self.scheduling.follow_disabling(user)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.addresses.sender_addresses(owner)
@@ -231,3 +245,4 @@ class MailFeature(Feature):
     async def repair_restored(self, row: bytes) -> None:
         for owner in MAILBOX_ROWS.values_of(row) or ():
             await self.mailbox(owner).folder_list.invalidate_uids()
+            await self.scheduling.repair_restored(owner)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from datetime import datetime
 from typing import Annotated, Final
 
 import msgspec
@@ -12,6 +13,7 @@ from msgspec import Meta
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import MembersOnly
+from penncloud.services.mail.mailbox.folders import BadFolder
 from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, BadHeader
 from penncloud.services.mail.sending import outbox
 from penncloud.services.mail.sending.sending import ForeignSender, InvalidMessage
@@ -43,7 +45,8 @@ class NewMessage(Body, frozen=True):
     """A recipient without @ is a user of the cloud. `from` can be an address of your groups or aliases.
 
     `html` is cleaned like that of the editor, and gives the plain text if `text` is empty. `in_reply_to` is
-    a Message-ID in angle brackets.
+    a Message-ID in angle brackets. With `send_at` (RFC 3339, within a year), the message waits in your folder
+    Scheduled, and moving it out cancels it. If that time has passed, it is sent at once.
     """
 
     to: _Addresses = []
@@ -55,10 +58,11 @@ class NewMessage(Body, frozen=True):
     html: _Text = ""
     in_reply_to: Annotated[str, Meta(max_length=1000)] = ""
     attachments: Annotated[list[Attachment], Meta(max_length=MAX_FILES)] = []
+    send_at: Annotated[datetime, Meta(tz=True)] | None = None
 
 
 class Sent(msgspec.Struct):
-    """`repeated` is true if nothing was sent now, because a message with this Idempotency-Key was."""
+    """`repeated` is true if nothing was done, because a message with this Idempotency-Key was accepted."""
 
     repeated: bool
 
@@ -89,7 +93,7 @@ class _Attachments:
     "/mail/send",
     Refusal(403, "foreign_sender", ForeignSender),
     Refusal(403, "members_only", MembersOnly),
-    Refusal(409, "invalid_message", (InvalidMessage, BadHeader)),
+    Refusal(409, "invalid_message", (InvalidMessage, BadHeader, BadFolder)),
     Refusal(409, "unknown_recipients", outbox.UnknownRecipients),
     Refusal(409, "mailbox_full", outbox.MailboxesFull),
     Refusal(409, "quota_exceeded", QuotaExceeded),
@@ -118,7 +122,12 @@ async def send_mail(call: Call, body: NewMessage, idempotency_key: IdempotencyKe
     composer = Composer(context, Messages(call.cloud))
     message = await composer.message(call.user, draft, _Attachments(body.attachments), ())
     message = evolve(message, text=body.text or message.text)
-    is_new = await call.cloud.mail.sending.send(call.user, token, body.sender, recipients, message)
+    sent = call.user, token, body.sender, recipients, message
+    if body.send_at and (send_at := body.send_at.timestamp()) > context.environment.now():
+        requester = call.rights.account
+        is_new = await mail.scheduling.schedule(*sent, send_at=send_at, requester=requester)
+    else:
+        is_new = await mail.sending.send(*sent)
     return Sent(repeated=not is_new)
 
 

@@ -50,8 +50,7 @@ class MailRestore:
             if wanted.includes(folder.name.split(SEPARATOR)):
                 wanted.present += (await saved.folder(folder.id)).messages - len(missing[folder.id])
                 try:
-                    name = creatable_name(folder.name)
-                    target = targets[folder.id] or (await mailbox.folder_list.create(name)).id
+                    target = targets[folder.id] or (await _create(mailbox, folder)).id
                 except BadFolder as error:
                     wanted.add(folder.name, str(error))
                 else:
@@ -87,10 +86,16 @@ class MailRestore:
             return_path=entry.return_path,
             reference=entry.reference,
             flags=flags,
-            date=entry.date,
+            date=entry.first_date or entry.date,
         )
         await self._delivery.mailbox(owner).additions.add_imported(target, [new_entry])
         await writer.settle()
+
+
+async def _create(mailbox: Mailbox[Edit], saved: Folder) -> Folder:
+    if saved.purpose:
+        return await mailbox.folder_list.for_purpose(saved.purpose)
+    return await mailbox.folder_list.create(creatable_name(saved.name))
 
 
 def _counterpart(saved: Folder, present: Sequence[Folder]) -> str:
@@ -128,4 +133,4 @@ async def _missing(
 
 
 def _key(entry: Entry) -> _Key:
-    return entry.message_id, entry.date, entry.size
+    return entry.message_id, entry.first_date or entry.date, entry.size

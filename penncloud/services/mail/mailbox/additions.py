@@ -97,10 +97,13 @@ class Additions:
         self.delivered = IdempotencyMarks(row.even_if_closed, DELIVERED, row.now)
 
     @retry_on_conflict
-    async def add(self, folder_id: str, new_entry: NewEntry) -> int | None:
-        """Add a message to a folder and return its UID, or None if the delivery was completed before."""
+    async def add(self, folder_id: str, new_entry: NewEntry, *more: SubOperation) -> int | None:
+        """Add a message to a folder and return its UID, or None if the delivery was completed before.
+
+        `more` are further operations of the same mutation.
+        """
         try:
-            return (await self.add_all([(folder_id, new_entry)]))[0]
+            return (await self.add_all([(folder_id, new_entry)], *more))[0]
         except Conflict:
             if await self._is_repeated(new_entry):
                 return None

@@ -44,6 +44,8 @@ FORWARDED: Final = "$Forwarded"
 DELETED: Final = "\\Deleted"  # The next EXPUNGE of a mail program removes the message.
 DRAFT: Final = "\\Draft"
 FLAGGED: Final = "\\Flagged"  # a star
+SCHEDULED: Final = "$Scheduled"
+SNOOZED_UNTIL: Final = "$snoozed-until-"  # followed by a Unix time
 MAX_UID: Final = 2**32 - 1
 # The latest date by which messages can be sorted, in milliseconds.
 MAX_MS: Final = 2**48 - 1
@@ -76,6 +78,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     moved: tuple[str, str] | None = None  # the operation that moved it, and its previous folder
     fields: str = ""  # see `Summary`
     junk_reason: str = ""  # why it was delivered to Junk, as the value of a header field
+    first_date: float | None = None  # `date` before it left the folder Snoozed or Scheduled
 
 
 class ThreadedMessage(msgspec.Struct, frozen=True):
@@ -300,6 +303,12 @@ def change_message(
 def is_unread(flags: Set[str]) -> bool:
     """Return whether webmail shows a message as unread. IMAP's "unseen" includes deleted ones."""
     return SEEN not in flags and DELETED not in flags
+
+
+def wake_time(flags: Set[str]) -> int | None:
+    """Return the Unix time in the keyword of a snoozed message. Mail programs can write any keyword."""
+    times = (x[len(SNOOZED_UNTIL) :] for x in flags if x.lower().startswith(SNOOZED_UNTIL))
+    return min((int(each) for each in times if each.isdecimal() and len(each) <= 10), default=None)
 
 
 def change_counters(

@@ -25,6 +25,7 @@ from penncloud.services.mail.mailbox.cells import (
     MessageFlags,
     ReadMessage,
     ReferenceKind,
+    StoredMessage,
     add_message,
     change_counters,
     change_message,
@@ -49,6 +50,8 @@ from penncloud.store.table import AppendCell, Conflict, SubOperation
 # Messages that one mutation changes.
 FLAGS_PER_MUTATION: Final = 80
 ENTRIES_PER_MUTATION: Final = 19
+
+_Rewrite = Callable[[frozenset[str], Entry], StoredMessage]
 
 
 @frozen
@@ -165,15 +168,23 @@ class Editor:
         *,
         operation: str = "",
         adapts_flags: bool = False,
+        rewrite: _Rewrite | None = None,
     ) -> dict[int, int]:
         """Move messages to another folder. Return the new UIDs by the old ones. Raises NoSuchFolder.
 
         `operation`: see `Change`. `adapts_flags`: see `filed`; mail programs do that themselves.
+        `rewrite` returns the flags and the entry that a message has in the target.
         """
         new_uids: dict[int, int] = {}
         async for batch in self._row.batches(uids, ENTRIES_PER_MUTATION):
             new_uids |= await self._transfer(
-                folder_id, batch, target, operation, is_copy=False, adapts_flags=adapts_flags
+                folder_id,
+                batch,
+                target,
+                operation,
+                is_copy=False,
+                adapts_flags=adapts_flags,
+                rewrite=rewrite,
             )
         return new_uids
 
@@ -194,6 +205,7 @@ class Editor:
         *,
         is_copy: bool,
         adapts_flags: bool = False,
+        rewrite: _Rewrite | None = None,
     ) -> dict[int, int]:
         operations = await self._folder_list.conditions(target)
         messages = await self._row.select(MESSAGES.under(folder_id), uids)
@@ -212,6 +224,8 @@ class Editor:
             moved_entry = msgspec.structs.replace(entry, added=now, moved=moved_by)
             if adapts_flags:
                 flags = filed(flags, folder_id, target, is_undo=is_undo)
+            if rewrite is not None:
+                flags, moved_entry = rewrite(flags, moved_entry)
             added.append(flags)
             operations += add_message(target, moved_entry, flags)
             if teaches:

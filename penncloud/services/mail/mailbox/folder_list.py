@@ -20,12 +20,15 @@ from penncloud.services.mail.mailbox.cells import (
 )
 from penncloud.services.mail.mailbox.folders import (
     DEFAULT_FOLDERS,
+    ID_DIGITS,
     Folder,
     NoSuchFolder,
+    Purpose,
     add_folder,
     find_folder,
     remove_folder,
     rename_folder,
+    unused_name,
 )
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.store.table import SubOperation
@@ -51,19 +54,34 @@ class FolderList:
         await self._row.write(operations)
         return folder
 
+    @retry_on_conflict
+    async def for_purpose(self, purpose: Purpose) -> Folder:
+        """Return the folder with a purpose, which is created if there is none. Raises BadFolder."""
+        stored = await self._stored()
+        folders = stored.value or []
+        folder = next((each for each in folders if each.purpose == purpose), None)
+        if folder is None:
+            name = unused_name(purpose.title(), {each.name.casefold() for each in folders})
+            folder, operations = await self.creation(name, purpose=purpose, known=stored)
+            await self._row.write(operations)
+        return folder
+
     async def creation(
-        self, name: str, *, is_subscribed: bool = True
+        self,
+        name: str,
+        *,
+        is_subscribed: bool = True,
+        purpose: Purpose = "",
+        known: Slot[list[Folder]] | None = None,
     ) -> tuple[Folder, list[SubOperation]]:
-        """Return a new folder, and the operations that add it. Raises BadFolder."""
+        """Return a new folder, and the operations that add it to the `known` list. Raises BadFolder."""
         # A folder that gets the name of an earlier one needs a greater UIDVALIDITY (RFC 9051, 2.3.1.1).
         last = await self._row.read(_LAST_CREATED)
         created = max(int(self._row.now()), last.value_or(-1) + 1)
-        id_ = self._row.environment.entropy(5).hex()
+        id_ = purpose + self._row.environment.entropy(ID_DIGITS // 2).hex()
         new = Folder(id_, name, created, is_subscribed=is_subscribed)
-        return new, [
-            *await self._replacement(lambda folders: add_folder(folders, new)),
-            *last.replace(created),
-        ]
+        stored = known or await self._stored()
+        return new, [*stored.replace(add_folder(stored.value or [], new)), *last.replace(created)]
 
     @retry_on_conflict
     async def rename(self, folder_id: str, name: str) -> None:

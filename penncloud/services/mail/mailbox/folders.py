@@ -14,6 +14,11 @@ from penncloud.platform.errors import PennCloudError
 
 # Special use of a folder (RFC 6154).
 Role = Literal["", "inbox", "drafts", "sent", "archive", "junk", "trash"]
+# What waits in a folder, see `later`. Servers of 0.4 refuse unknown roles, so it is the start of the id.
+Purpose = Literal["", "snoozed", "scheduled"]
+_PURPOSES: Final[Mapping[str, Purpose]] = {"snoozed": "snoozed", "scheduled": "scheduled"}
+# Hexadecimal digits at the end of a new folder's id.
+ID_DIGITS: Final = 10
 
 # Ids of default folders.
 INBOX: Final = "inbox"
@@ -54,6 +59,10 @@ class Folder(msgspec.Struct, frozen=True):
     is_subscribed: bool = True
     is_selectable: bool = True
 
+    @property
+    def purpose(self) -> Purpose:
+        return purpose_of(self.id)
+
 
 class NoSuchFolder(PennCloudError):
     """The mailbox does not contain this folder."""
@@ -69,6 +78,10 @@ class FolderExists(BadFolder):
 
 class HasChildren(BadFolder):
     """The folder cannot be deleted, because it exists only to contain others."""
+
+
+def purpose_of(folder_id: str) -> Purpose:
+    return _PURPOSES.get(folder_id[:-ID_DIGITS], "")
 
 
 def default_folders(now: float) -> list[Folder]:

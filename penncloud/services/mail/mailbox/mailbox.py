@@ -31,6 +31,7 @@ from penncloud.services.mail.mailbox.cells import (
     OVERVIEW,
     PLACES,
     READING_PANE,
+    SCHEDULED,
     SHARED,
     Change,
     Entry,
@@ -42,10 +43,11 @@ from penncloud.services.mail.mailbox.cells import (
     is_unread,
     position_of,
     uid_at,
+    wake_time,
 )
 from penncloud.services.mail.mailbox.editor import Editor
 from penncloud.services.mail.mailbox.folder_list import FolderList
-from penncloud.services.mail.mailbox.folders import INBOX, JUNK, Folder, find_folder
+from penncloud.services.mail.mailbox.folders import INBOX, JUNK, Folder, find_folder, purpose_of
 from penncloud.services.mail.mailbox.references import References, mailbox_reference
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.subscriptions import Subscriptions
@@ -136,6 +138,15 @@ class MailboxMessage:
     @property
     def is_starred(self) -> bool:
         return FLAGGED in self.flags
+
+    @property
+    def is_scheduled(self) -> bool:
+        return SCHEDULED in self.flags and purpose_of(self.folder) == "scheduled"
+
+    @property
+    def wakes_at(self) -> int | None:
+        """When a snoozed message returns to the inbox, in Unix seconds."""
+        return wake_time(self.flags) if purpose_of(self.folder) == "snoozed" else None
 
     @property
     def junk_reason(self) -> str:

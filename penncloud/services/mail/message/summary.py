@@ -112,7 +112,7 @@ def summarize(head: bytes, size: int, structure: mime.Structure | None = None) -
         # Further parts may follow after the head.
         has_attachments=(size > len(head[:HEAD_BYTES]) and b"multipart/mixed" in mixed.lower())
         or _has_files(found),
-        is_automatic=_is_automatic(headers),
+        is_automatic=is_automatic(headers),
         # Our SMTP server adds Received above all other fields; messages written here begin with Date.
         is_external=any(name == "received" for name, _ in headers.fields[:1]),
         has_calendar=any(each.part.content_type in CALENDAR_TYPES for each in found.items),
@@ -137,7 +137,7 @@ def _listed_fields(head: bytes, header_bytes: int, size: int) -> str:
     return fields.decode("latin-1") if is_complete and len(fields) <= _MAX_LISTED_BYTES else ""
 
 
-def _is_automatic(headers: Headers) -> bool:
+def is_automatic(headers: Headers) -> bool:
     """Follow RFC 3834, 2, and the conventions of mailing lists."""
     return (
         headers.text("auto-submitted").strip().lower() not in ("", "no")

@@ -46,12 +46,13 @@ class Drafts:
         `content` is a message with a Message-ID. Raises TooLarge, QuotaExceeded, Unavailable; then the
         previous version still exists.
         """
-        async with mailbox.storing(self._limited(mailbox.name, content)) as new_entry:
+        async with mailbox.storing(self.limited(mailbox.name, content)) as new_entry:
             return await mailbox.editor.replace(
                 DRAFTS, evolve(new_entry, flags=frozenset({DRAFT, SEEN}))
             )
 
-    async def _limited(self, user: str, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    async def limited(self, user: str, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+        """Yield the content of a message that a user stores. Raises TooLarge, QuotaExceeded."""
         size = 0
         async for piece in content:
             size += len(piece)

@@ -144,7 +144,7 @@ class Outbox:
 
     async def was_sent(self, user: str, token: str) -> bool:
         """Return whether the user has sent a message with this token in the last days."""
-        sent_token = _sent_token(submission_id(user, token))
+        sent_token = sent_mark(user, token)
         delivered = self._local_delivery.mailbox(user).additions.delivered
         return await self.is_waiting(user, token) or await delivered.find(sent_token) is not None
 
@@ -158,14 +158,11 @@ class Outbox:
     async def count_waiting(self, item: Item) -> Item:
         return await count_waiting(self._local_delivery.mailbox, item)
 
-    async def begin(
-        self, user: str, sender: str, recipients: Sequence[Address], *, keeps_copy: bool = True
-    ) -> SubmittedMessage:
-        """Check the recipients and limits, and return a message to write. `keeps_copy`: in the folder Sent.
+    async def check_recipients(self, user: str, recipients: Sequence[Address]) -> None:
+        """Raise the errors of `begin` that concern the recipients of a message, without the daily limit."""
+        await self._classify(user, self._complete(recipients))
 
-        The mailbox of a group keeps a copy of all that is sent from its addresses.
-        Raises UnknownRecipients, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
-        """
+    def _complete(self, recipients: Sequence[Address]) -> list[Address]:
         domain = self._local_delivery.domain
         # Only `postmaster` has no domain.
         addresses = list(
@@ -175,12 +172,21 @@ class Outbox:
         )
         if not 0 < len(addresses) <= MAX_RECIPIENTS:
             raise TooManyRecipients(f"a message has 1 to {MAX_RECIPIENTS} recipients")
+        return addresses
+
+    async def begin(
+        self, user: str, sender: str, recipients: Sequence[Address], *, keeps_copy: bool = True
+    ) -> SubmittedMessage:
+        """Check the recipients and limits, and return a message to write. `keeps_copy`: in the folder Sent.
+
+        The mailbox of a group keeps a copy of all that is sent from its addresses.
+        Raises UnknownRecipients, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
+        """
+        addresses = self._complete(recipients)
         group = await self.sending_group(user, sender)
         await self._local_delivery.quotas.check(group or user)
         local, external = await self._classify(user, addresses)
         domains = {address.domain for address in external}
-        if len(domains) > MAX_DOMAINS:
-            raise TooManyRecipients(f"a message goes to at most {MAX_DOMAINS} domains")
         # Check the limit before the attachments are transferred, and count the recipients afterwards.
         limits = SendingLimits(self._local_delivery.mailbox(user))
         await limits.check_recipients(len(addresses), self.max_recipients_per_day)
@@ -442,6 +448,8 @@ class Outbox:
             raise MembersOnly(closed)
         if full:
             raise MailboxesFull(full)
+        if len({address.domain for address in external}) > MAX_DOMAINS:
+            raise TooManyRecipients(f"a message goes to at most {MAX_DOMAINS} domains")
         return local, external
 
 
@@ -501,6 +509,11 @@ def max_attachment_bytes(message_bytes: int) -> int:
 
 def _lists(local: Mapping[Address, Destination]) -> tuple[str, ...]:
     return tuple(str(address) for address, destination in local.items() if destination.outside)
+
+
+def sent_mark(user: str, token: str) -> str:
+    """Return the token of a delivery to the user's mailbox after which `Outbox.was_sent` is true."""
+    return _sent_token(submission_id(user, token))
 
 
 def _sent_token(item_id: str) -> str:

@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from typing import Final
 
 from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.formats.addresses import Address, BadAddress, NamedAddress, parse_address
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.addresses.destinations import MembersOnly
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.directions import with_directions
-from penncloud.services.mail.sending.outbox import Outbox, Submission
+from penncloud.services.mail.sending.outbox import (
+    MailboxesFull,
+    Outbox,
+    Submission,
+    TooLarge,
+    UnknownRecipients,
+)
+from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.settings.sender_names import SenderNames
 
 
@@ -22,6 +32,18 @@ class InvalidMessage(PennCloudError):
 
 class ForeignSender(InvalidMessage):
     """The user cannot send mail from this address."""
+
+
+# Reasons why a message is not sent, which are for its author to read.
+REFUSALS: Final = (
+    InvalidMessage,
+    UnknownRecipients,
+    MembersOnly,
+    MailboxesFull,
+    QuotaExceeded,
+    TooManyRecipients,
+    TooLarge,
+)
 
 
 @frozen
@@ -55,9 +77,25 @@ class Sending:
 
         An empty `sender` is the user's main address. Raises InvalidMessage, and the errors of `Outbox.send`.
         """
-        sender = await self._sender(user, sender)
+        message = await self.addressed(user, sender, recipients, message)
+
+        def write(message_id: str) -> AsyncIterator[bytes]:
+            full_id = f"<{message_id}@{self._addresses.domain}>"
+            return compose(evolve(message, message_id=full_id), self._environment.entropy(12).hex())
+
+        bcc = ", ".join(map(str, recipients.bcc))
+        submission = Submission(
+            user, message.sender.address, recipients.addresses, write, delay_s, bcc
+        )
+        return await self._outbox.send(token, submission)
+
+    async def addressed(
+        self, user: str, sender: str, recipients: Recipients, message: OutgoingMessage
+    ) -> OutgoingMessage:
+        """Return a message as its recipients get it, except for its Message-ID. Raises InvalidMessage."""
+        sender = await self.checked_sender(user, sender)
         group = await self._addresses.sending_group(user, sender)
-        message = evolve(
+        return evolve(
             message,
             html=await self._environment.run_in_thread(with_directions, message.html),
             sender=NamedAddress(await self._names.get(group or user), sender),
@@ -65,15 +103,8 @@ class Sending:
             cc=recipients.cc,
         )
 
-        def write(message_id: str) -> AsyncIterator[bytes]:
-            full_id = f"<{message_id}@{self._addresses.domain}>"
-            return compose(evolve(message, message_id=full_id), self._environment.entropy(12).hex())
-
-        bcc = ", ".join(map(str, recipients.bcc))
-        submission = Submission(user, sender, recipients.addresses, write, delay_s, bcc)
-        return await self._outbox.send(token, submission)
-
-    async def _sender(self, user: str, typed: str) -> str:
+    async def checked_sender(self, user: str, typed: str) -> str:
+        """Return an address from which the user may send now. Raises InvalidMessage."""
         main = f"{user}@{self._addresses.domain}"
         if typed in ("", main):
             return main

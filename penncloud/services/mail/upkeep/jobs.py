@@ -12,6 +12,9 @@ from penncloud.services.common import Common
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.conversations.lists import Conversations
 from penncloud.services.mail.junk.learning import JunkFilter
+from penncloud.services.mail.later.job import LATER, waiting_folders
+from penncloud.services.mail.later.scheduling import Scheduling
+from penncloud.services.mail.later.snoozing import wake_due
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, UPKEEP
@@ -32,10 +35,11 @@ _MESSAGES_PER_PAUSE: Final = 250
 
 @frozen
 class MailboxJobs:
-    """Runs `UPKEEP`, `INDEXING` and `GROUPING`. Each method returns the time of the next run, if any."""
+    """Runs `UPKEEP`, `INDEXING`, `GROUPING` and `LATER`. Each returns the time of its next run, if any."""
 
     _common: Common
     _mailbox: OpenMailbox
+    _scheduling: Scheduling
 
     async def keep_up(self, owner: str) -> float | None:
         mailbox = self._mailbox(owner)
@@ -46,6 +50,8 @@ class MailboxJobs:
             or await JunkFilter(self._common, mailbox).is_wanted()
         ):
             await self._common.jobs.schedule(TRAINING_JOB, owner)
+        if await waiting_folders(mailbox.row):  # A message may have been moved back into one.
+            await self._common.jobs.schedule(LATER, owner)
         # If one of them fails, the others are still completed.
         has_expiring, has_running_changes, *_ = await gather(
             (
@@ -78,6 +84,13 @@ class MailboxJobs:
         if pause_s := await _pause_for_burst_s(index, mailbox):
             return mailbox.row.now() + pause_s
         return mailbox.row.now() if await index.update() else None
+
+    async def follow_time(self, owner: str) -> float | None:
+        mailbox = self._mailbox(owner)
+        if not await mailbox.row.is_in_use():
+            return None
+        times = await gather((wake_due(mailbox), self._scheduling.send_due(owner)))
+        return min(filter(None, times), default=None)
 
     async def group(self, owner: str) -> float | None:
         mailbox = self._mailbox(owner)

@@ -1,0 +1,353 @@
+"""Messages that are sent at a later time.
+
+A message waits in its author's own mailbox, also if it is from the address of a group. It is sent only if it
+has a `_Plan`, which mail programs cannot write, and is still in the folder Scheduled at its time. Its
+keyword `SCHEDULED` only tells it from other mail that somebody has moved there.
+
+The job first claims the plan, and from then on the user cannot cancel. Then it sends with a token that
+follows from the message, so a repetition sends nothing. Then it deletes the message, and last the plan.
+Whatever else ends a plan is first noted in it, so that the job can complete the move to Drafts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import aclosing, suppress
+from email.utils import formatdate
+from functools import partial
+from typing import Final
+
+import msgspec
+from attrs import evolve, frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import json_of
+from penncloud.services.base.rights import Manage
+from penncloud.services.common import Common
+from penncloud.services.formats.addresses import parse_address
+from penncloud.services.identity.accounts import find_unrevoked, revocation_id
+from penncloud.services.identity.logins.requesters import AccessChanged, Requester, account_for
+from penncloud.services.mail.later.job import LATER, MAX_AHEAD_S, waiting_folders
+from penncloud.services.mail.mailbox.cells import (
+    DELETED,
+    DRAFT,
+    MAILBOX_ROWS,
+    MESSAGES,
+    PLACES,
+    SCHEDULED,
+    SEEN,
+    Entry,
+    StoredMessage,
+)
+from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage, OpenMailbox
+from penncloud.services.mail.message.compose import OutgoingMessage, compose
+from penncloud.services.mail.message.headers import select_fields
+from penncloud.services.mail.sending.drafts import AlreadySent, Drafts
+from penncloud.services.mail.sending.notices import Notices
+from penncloud.services.mail.sending.outbox import Outbox, Submission, sent_mark
+from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage, Recipients, Sending
+from penncloud.services.mail.storage.bodies import NoSuchMessage
+from penncloud.store.table import Conflict, SubOperation
+
+MAX_SCHEDULED: Final = 200
+# The outbox remembers a token for two days. After this time, a repetition might send a second message.
+_CLAIM_S: Final = 86_400.0
+_REVOCATION_PAUSE_S: Final = 30.0
+_REVOKED: Final = "your password was reset, or other access to your account was ended"
+_DISABLED: Final = "your account was disabled"
+_RESTORED: Final = (
+    "the cloud was restored from a backup. The message may have been sent before that"
+)
+_UNCONFIRMED: Final = "sending was interrupted for more than a day. Look in Sent before you send it"
+_NOTICE: Final = """The cloud has stopped your scheduled message “{subject}” to {recipients}.
+
+The reason: {reason}.
+
+The message is in your folder Drafts.
+"""
+
+
+class _Plan(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The envelope of a scheduled message. Times are Unix seconds."""
+
+    send_at: float
+    sender: str
+    recipients: tuple[str, ...]
+    revocation: (
+        bytes  # the account's `revocation_id`. A server of 0.4 revokes without ending plans.
+    )
+    claimed: float | None = None  # when the job began to send it
+    end: str | None = None  # why it returns to Drafts; empty if the user has cancelled it
+
+
+_PLANS: Final = MAILBOX_ROWS.columns(
+    "scheduled/ID", json_of(_Plan), "when and to whom the message with this id is sent"
+)
+
+
+class NotScheduled(PennCloudError):
+    """The message has no plan."""
+
+    def __init__(self) -> None:
+        super().__init__("this message is not scheduled any more")
+
+
+@frozen
+class Scheduling:
+    """Every method raises Unavailable."""
+
+    _common: Common
+    _mailbox: OpenMailbox
+    _sending: Sending
+    _outbox: Outbox
+    _drafts: Drafts
+    _notices: Notices
+
+    # -- for users -------------------------------------------------------------------------------
+
+    async def schedule(
+        self,
+        user: str,
+        token: str,
+        sender: str,
+        recipients: Recipients,
+        message: OutgoingMessage,
+        *,
+        send_at: float,
+        requester: Requester,
+    ) -> bool:
+        """Like `Sending.send`, for a later time. The daily limit of recipients applies then.
+
+        A message with this token counts as sent from now on. Also raises AccessChanged, BadFolder.
+        """
+        mailbox, environment = self._mailbox(user), self._common.environment
+        if await self._outbox.was_sent(user, token):
+            return False
+        if send_at > environment.now() + MAX_AHEAD_S:
+            raise InvalidMessage("a message can be scheduled at most a year ahead")
+        if len(await mailbox.row.keys(_PLANS)) >= MAX_SCHEDULED:
+            raise InvalidMessage(f"you can have at most {MAX_SCHEDULED} scheduled messages")
+        message = await self._sending.addressed(user, sender, recipients, message)
+        await self._outbox.check_recipients(user, recipients.addresses)
+        message_id = f"<{environment.entropy(16).hex()}@{self._common.cluster.domain}>"
+        message = evolve(message, bcc=recipients.bcc, date=send_at, message_id=message_id)
+        addresses = tuple(map(str, recipients.addresses))
+        revocation = await revocation_id(self._common.table, user)
+        plan = _Plan(send_at, message.sender.address, addresses, revocation)
+        folder = await mailbox.folder_list.for_purpose("scheduled")
+        content = self._drafts.limited(user, compose(message, environment.entropy(12).hex()))
+        async with mailbox.storing(content) as stored:
+            entry = evolve(
+                stored,
+                token=sent_mark(user, token),
+                flags=frozenset({SEEN, SCHEDULED}),
+                date=send_at,
+            )
+            await self._common.jobs.expect_change(LATER, user)
+            is_new = await mailbox.additions.add(folder.id, entry, _PLANS[entry.id].put(plan))
+            if not is_new:
+                await mailbox.references.release_unused("inbox", entry.id)
+        try:
+            await account_for(self._common.table, user, requester)
+        except AccessChanged:  # The revocation may have missed the plan.
+            await self._end(mailbox, entry.id, _REVOKED)
+            raise
+        finally:
+            await self._common.jobs.schedule(LATER, user)
+        return bool(is_new)
+
+    async def folder_id(self, user: str) -> str:
+        """Return the folder that lists the user's scheduled messages."""
+        return (await self._mailbox(user).folder_list.for_purpose("scheduled")).id
+
+    async def cancel(self, mailbox: Mailbox[Manage], message: MailboxMessage) -> int | None:
+        """Make a draft of a scheduled message. Return its UID, unless it is gone. Raises AlreadySent."""
+        id_ = message.entry.id
+        await self._common.jobs.expect_change(LATER, mailbox.name)
+        with suppress(NotScheduled):
+            await self._change_waiting(mailbox, id_, end="")
+        await self._to_drafts(mailbox, message)
+        await mailbox.row.even_if_closed.delete(_PLANS[id_])
+        return max(await mailbox.row.keys(PLACES.under(id_).under("i").under(DRAFTS)), default=None)
+
+    async def send_now(self, mailbox: Mailbox[Manage], message: MailboxMessage) -> None:
+        """Let the job send a scheduled message at once. Raises NotScheduled."""
+        await self._common.jobs.expect_change(LATER, mailbox.name)
+        with suppress(AlreadySent):
+            await self._change_waiting(mailbox, message.entry.id, send_at=0.0)
+        await self._common.jobs.schedule(LATER, mailbox.name)
+
+    @retry_on_conflict
+    async def _change_waiting(self, mailbox: Mailbox[Manage], id_: str, **fields: object) -> None:
+        slot = await mailbox.row.read(_PLANS[id_])
+        plan = slot.value
+        if plan is None and await self._outbox.was_sent(mailbox.name, _token(id_)):
+            raise AlreadySent
+        if plan is not None and plan.claimed is not None:
+            raise AlreadySent
+        if plan is None or plan.end is not None:
+            raise NotScheduled
+        await mailbox.row.write(slot.replace(replace(plan, **fields)))
+
+    # -- when the cause has ended ----------------------------------------------------------------
+
+    async def revoke(self, user: str) -> int:
+        """Return all scheduled messages of a user to Drafts. Return their number."""
+        return await self._end_all(user, _REVOKED)
+
+    async def follow_disabling(self, user: str) -> None:
+        await self._end_all(user, _DISABLED)
+
+    async def repair_restored(self, user: str) -> None:
+        """Stop the messages that may have been sent after the backup was made."""
+        await self._end_all(user, _RESTORED, self._common.environment.now())
+
+    async def _end_all(self, user: str, reason: str, until: float = float("inf")) -> int:
+        mailbox = self._mailbox(user)
+        plans = [each async for each in mailbox.row.scan(_PLANS)]
+        ended = [x.key for x in plans if x.value.end is None and x.value.send_at <= until]
+        for id_ in ended:
+            await self._end(mailbox, id_, reason)
+        if ended:
+            await self._common.jobs.schedule(LATER, user)
+        return len(ended)
+
+    @retry_on_conflict
+    async def _end(self, mailbox: Mailbox[Manage], id_: str, reason: str) -> None:
+        slot = await mailbox.row.read(_PLANS[id_])
+        if slot.value is not None and slot.value.end is None:
+            await mailbox.row.even_if_closed.mutate(slot.replace(replace(slot.value, end=reason)))
+
+    # -- the job ---------------------------------------------------------------------------------
+
+    async def send_due(self, user: str) -> float | None:
+        """Send the messages whose time has come. Return the time of the next one.
+
+        If one fails, the others are still sent, and the first error is raised.
+        """
+        mailbox = self._mailbox(user)
+        waiting = {
+            message.entry.id: message
+            for folder in await waiting_folders(mailbox.row)
+            if folder.purpose == "scheduled"
+            async for message in mailbox.all(folder.id)
+        }
+        # A plan is written with its message and deleted after it, so the plans are read second.
+        plans = {each.key: each.value async for each in mailbox.row.scan(_PLANS)}
+        for id_, message in waiting.items():
+            # It is from a backup, or was elsewhere at its time.
+            if id_ not in plans and message.is_scheduled and DELETED not in message.flags:
+                await self._to_drafts(mailbox, message)
+        times: list[float] = []
+        errors: list[PennCloudError] = []
+        for id_, plan in sorted(plans.items(), key=lambda each: each[1].send_at):
+            is_early = plan.end is None and plan.send_at > mailbox.row.now()
+            # A message outside the folder keeps its plan, because the user can undo the move.
+            if is_early and (id_ in waiting or await mailbox.references.has("inbox", id_)):
+                times.append(plan.send_at)
+                continue
+            try:
+                if not await self._complete(mailbox, id_, waiting.get(id_)):
+                    times.append(mailbox.row.now() + _REVOCATION_PAUSE_S)
+            except Conflict:  # The user has just changed it.
+                times.append(mailbox.row.now())
+            except PennCloudError as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+        return min(times, default=None)
+
+    async def _complete(
+        self, mailbox: Mailbox[Manage], id_: str, message: MailboxMessage | None
+    ) -> bool:
+        """Send a message or return it to Drafts, and delete its plan. False: a revocation is in progress."""
+        user, now = mailbox.name, mailbox.row.now()
+        account = await find_unrevoked(self._common.table, user)
+        if account is None:
+            return False
+        slot = await mailbox.row.read(_PLANS[id_])
+        if (plan := slot.value) is None:
+            return True
+        if message is not None:
+            if await self._outbox.was_sent(user, _token(id_)):
+                await mailbox.editor.delete(message.folder, [message.uid])
+            elif plan.end is not None:
+                if plan.end and not account.disabled:
+                    await self._tell(user, message.entry, plan)
+                await self._to_drafts(mailbox, message)
+            elif account.disabled or account.has_lapsed(now):
+                return await self._fail(mailbox, message, _DISABLED)
+            elif plan.revocation != await revocation_id(self._common.table, user):
+                return await self._fail(mailbox, message, _REVOKED)
+            elif plan.claimed is not None and plan.claimed < now - _CLAIM_S:
+                return await self._fail(mailbox, message, _UNCONFIRMED)
+            elif (kept := await _if_kept(mailbox, message)) is not None:
+                claimed = replace(plan, claimed=plan.claimed or now)
+                await mailbox.row.write([kept, *slot.replace(claimed)])
+                try:
+                    await self._send(mailbox, id_, plan)
+                except REFUSALS as error:
+                    return await self._fail(mailbox, message, str(error))
+                await mailbox.editor.delete(message.folder, [message.uid])
+        await mailbox.row.even_if_closed.delete(_PLANS[id_])
+        return True
+
+    async def _fail(self, mailbox: Mailbox[Manage], message: MailboxMessage, reason: str) -> bool:
+        await self._end(mailbox, message.entry.id, reason)
+        return await self._complete(mailbox, message.entry.id, message)
+
+    async def _send(self, mailbox: Mailbox[Manage], id_: str, plan: _Plan) -> None:
+        def write(_: str) -> AsyncIterator[bytes]:
+            return _as_sent(mailbox, id_)
+
+        user = mailbox.name
+        sender = await self._sending.checked_sender(user, plan.sender)
+        recipients = tuple(map(parse_address, plan.recipients))
+        with suppress(NoSuchMessage):  # The user has deleted it at the last moment.
+            await self._outbox.send(_token(id_), Submission(user, sender, recipients, write))
+
+    async def _to_drafts(self, mailbox: Mailbox[Manage], message: MailboxMessage) -> None:
+        rewrite = partial(_as_draft, mailbox.row.now())
+        await mailbox.editor.move(message.folder, [message.uid], DRAFTS, rewrite=rewrite)
+
+    async def _tell(self, user: str, entry: Entry, plan: _Plan) -> None:
+        subject = entry.subject or "(no subject)"
+        text = _NOTICE.format(subject=subject, recipients=_some(plan.recipients), reason=plan.end)
+        address = f"{user}@{self._common.cluster.domain}"
+        await self._notices.send(address, f"Not sent: {subject}", text, _token(entry.id))
+
+
+def _token(id_: str) -> str:
+    return f"scheduled {id_}"
+
+
+def _some(addresses: Sequence[str]) -> str:
+    return ", ".join(addresses[:5]) + (", …" if addresses[5:] else "")
+
+
+async def _if_kept(mailbox: Mailbox[Manage], message: MailboxMessage) -> SubOperation | None:
+    """Return the condition that a message stays as it is, or None if it is gone or marked as deleted."""
+    slot = await mailbox.row.read(MESSAGES[message.folder, message.uid])
+    return None if slot.value is None or DELETED in slot.value[0] else slot.if_unchanged()
+
+
+def _as_draft(now: float, flags: frozenset[str], entry: Entry) -> StoredMessage:
+    return flags - {SCHEDULED} | {DRAFT}, replace(entry, date=now, first_date=entry.date)
+
+
+async def _as_sent(mailbox: Mailbox[Manage], id_: str) -> AsyncIterator[bytes]:
+    """Yield a message from `compose` with the present date, and without the field Bcc."""
+    async with aclosing(mailbox.bodies.read(id_)) as pieces:
+        head = b""
+        async for piece in pieces:
+            head += piece
+            if b"\r\n\r\n" in head:
+                break
+        header, _, rest = head.partition(b"\r\n\r\n")
+        others = select_fields(header + b"\r\n", frozenset({"date", "bcc"}), excluded=True)
+        yield f"Date: {formatdate(mailbox.row.now())}\r\n".encode() + others + rest
+        async for piece in pieces:
+            yield piece

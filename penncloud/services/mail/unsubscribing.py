@@ -1,0 +1,162 @@
+"""Leaving a mailing list: the ways that a message offers (RFC 2369), and the one click of RFC 8058."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+from attrs import frozen
+from twisted.internet.defer import Deferred, TimeoutError
+
+from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.outside_http import AddressRefused, RequestFailed
+from penncloud.services.base.rights import Edit
+from penncloud.services.base.throttle import Limit
+from penncloud.services.common import Common
+from penncloud.services.formats.addresses import BadAddress, parse_address
+from penncloud.services.mail.authentication import dkim
+from penncloud.services.mail.mailbox.folders import JUNK
+from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
+from penncloud.services.mail.message.headers import Headers, parse_headers
+
+UNSUBSCRIBED: Final = "$Unsubscribed"
+_REQUESTS: Final = Limit("unsubscribe", 100, 3600.0)
+_TIMEOUT_S: Final = 15.0
+_MAX_SIGNATURES: Final = 6
+_FIELDS: Final = ("list-unsubscribe", "list-unsubscribe-post")
+_ONE_CLICK: Final = b"List-Unsubscribe=One-Click"
+_URI: Final = re.compile(rb"<([!-;=?-~]{1,4000})>")
+
+
+class CannotUnsubscribe(PennCloudError):
+    """The list has not confirmed the request, or none was sent. The text tells why."""
+
+
+@frozen
+class Offer:
+    """The ways to leave a list. `link` is a page, and `address` expects a mail with `subject` and `text`."""
+
+    link: str = ""
+    is_one_click: bool = False
+    address: str = ""
+    subject: str = ""
+    text: str = ""
+
+
+def offer_of(message: MailboxMessage, headers: Headers) -> Offer | None:
+    """Return the ways that a message offers. Junk has none: an answer would confirm the address."""
+    value = headers.raw("list-unsubscribe")
+    if not value or message.folder == JUNK:
+        return None
+    uris = [each.decode() for each in _URI.findall(b"".join(value.split()))]
+    links = sorted(filter(_is_page, uris), key=lambda each: not _is_https(each))
+    mail = next(filter(None, map(_mail_of, uris)), None)
+    if not links:
+        return mail and Offer("", False, *mail)
+    post = (headers.raw("list-unsubscribe-post") or b"").strip()
+    return Offer(links[0], _is_https(links[0]) and post.lower() == _ONE_CLICK.lower(), *mail or ())
+
+
+def _is_https(uri: str) -> bool:
+    return uri.lower().startswith("https://")
+
+
+def _is_page(uri: str) -> bool:
+    try:
+        parts = urlsplit(uri)
+    except ValueError:
+        return False
+    return parts.scheme in ("http", "https") and bool(parts.hostname)
+
+
+def _mail_of(uri: str) -> tuple[str, str, str] | None:
+    """Return the address, subject and text in a URI of RFC 6068."""
+    scheme, _, rest = uri.partition(":")
+    to, _, query = rest.partition("?")
+    pairs = (each.partition("=") for each in query.split("&"))
+    fields = {name.lower(): unquote(value) for name, _, value in pairs}
+    with suppress(BadAddress):
+        if scheme.lower() == "mailto" and (address := parse_address(unquote(to))).domain:
+            return str(address), fields.get("subject") or "Unsubscribe", fields.get("body", "")
+    return None
+
+
+class Unsubscribing:
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._dns = common.outside.dns
+
+    async def unsubscribe(
+        self, user: str, mailbox: Mailbox[Edit], message: MailboxMessage, raw: bytes
+    ) -> None:
+        """Send the request of RFC 8058 for a message with the content `raw`, and mark the message.
+
+        Raises CannotUnsubscribe, TooManyAttempts.
+        """
+        headers, body_start = parse_headers(raw)
+        offer = offer_of(message, headers)
+        if offer is None or not offer.is_one_click:
+            raise CannotUnsubscribe("this sender does not offer to unsubscribe with one click")
+        await self._common.throttle.check(_REQUESTS, user)
+        await self._common.throttle.add(_REQUESTS, user)
+        arrived = message.entry.first_date or message.entry.date
+        asking = Deferred.fromCoroutine(self._ask(offer.link, raw, body_start, arrived))
+        try:
+            await asking.addTimeout(_TIMEOUT_S, self._common.environment.reactor)
+        except TimeoutError as error:
+            raise CannotUnsubscribe("the server of the list does not answer") from error
+        except AddressRefused as error:
+            raise CannotUnsubscribe("the sender has not named a public server") from error
+        except (RequestFailed, LookupFailed) as error:
+            raise CannotUnsubscribe(str(error)) from error
+        mark = frozenset({UNSUBSCRIBED})
+        await mailbox.editor.change_flags(message.folder, [message.uid], mark.union)
+
+    async def _ask(self, link: str, raw: bytes, body_start: int, arrived: float) -> None:
+        if not await self._is_signed(raw, body_start, arrived):
+            raise CannotUnsubscribe("the address for unsubscribing has no valid signature")
+        # No private network is allowed, and the client sends no cookies and follows no redirect (3.1).
+        http = self._common.outside.http((), "")
+        form = {"content-type": "application/x-www-form-urlencoded"}
+        answer = await http.request(link, form, _ONE_CLICK)
+        if not 200 <= answer.status < 300:
+            raise CannotUnsubscribe(
+                f"the server of the list has answered with status {answer.status}"
+            )
+
+    async def _is_signed(self, raw: bytes, body_start: int, arrived: float) -> bool:
+        """Return whether a valid DKIM signature covers both fields (RFC 8058, 4). Raises LookupFailed.
+
+        Authentication-Results does not tell which fields are signed, and imported mail can have any.
+        Many signatures expire within days, so the time that counts is when the message has `arrived`.
+        """
+        environment = self._common.environment
+        fields = dkim.split_fields(raw[:body_start])
+        names = list(map(dkim.field_name, fields))
+        # A signature covers the last field of a name, and the offer is from the first.
+        if any(names.count(each) != 1 for each in _FIELDS):
+            return False
+        self._dns = self._dns or DnsClient(configured_resolver(environment.reactor))
+        signatures = [each for each in fields if dkim.field_name(each) == "dkim-signature"]
+        for field in signatures[:_MAX_SIGNATURES]:
+            with suppress(dkim.SignatureError):
+                signature = dkim.parse_signature(field)
+                if set(_FIELDS) <= set(signature.signed_fields):
+                    for key in (await self._dns.texts(signature.dns_name))[:1]:
+                        await environment.run_in_thread(
+                            _verify, signature, fields, raw[body_start:], key, arrived
+                        )
+                        return True
+        return False
+
+
+def _verify(
+    signature: dkim.Signature, fields: Sequence[bytes], body: bytes, key: str, now: float
+) -> None:
+    body_hash = dkim.BodyHash(signature.body_canonicalization)
+    body_hash.feed(body)
+    dkim.verify(signature, fields, body_hash.finish(), key, now)
