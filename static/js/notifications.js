@@ -38,7 +38,7 @@ function showCounts(counts) {
     badge.hidden = count === 0;
     badge.parentElement.ariaDescription = count ? `${count} new` : null;
   }
-  total = counts.notifications ?? 0;
+  total = counts.total ?? 0;
   showTitle();
 }
 
@@ -63,7 +63,9 @@ function clearShown() {
 function show(received) {
   state = received;
   requested.clear();
-  const counts = { ...state.counts, notifications: Object.keys(state.urls).length };
+  // New mail is in the title, where nothing else tells of it. In the bar it has its own count, so the bell leaves it out.
+  const keys = Object.keys(state.urls);
+  const counts = { ...state.counts, notifications: keys.filter((key) => !key.startsWith("mail/")).length, total: keys.length };
   sessionStorage.setItem(KEY, JSON.stringify(counts));
   showCounts(counts);
   navigator.setAppBadge?.(total).catch(() => {});

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
@@ -58,8 +60,11 @@ class NotificationJourney(MailCase):
             ],
         )
 
-        page.get_by_role("button", name="Clear: nils").click()
+        expect(other.locator(".apps [data-count=mail]")).to_have_text("1")
         expect(other.locator(".bell [data-count]")).to_have_text("1")
-        other.get_by_role("link", name="Chat").click()
+        expect(page.locator("#notifications li")).to_have_text([re.compile("freezer")])
+        page.get_by_role("button", name="Clear: yusuf").click()
+        expect(other.locator(".bell [data-count]")).to_be_hidden()
         expect(page.get_by_text("Nothing new")).to_be_visible()
+        other.goto(self.origin(yara) + "/mail/inbox/1")
         expect(page).to_have_title("Notifications · PennCloud")

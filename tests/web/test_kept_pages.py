@@ -63,7 +63,9 @@ class KeptPageTests(_Case):
             self.assertLessEqual(len(self.servers.table.calls), 2, address)
 
     def test_new_mail_appears(self):
-        self.check(("/", "/notifications"), "zoe@example.org", lambda: receive(self.servers, OWNER))
+        self.check(
+            ("/", "/notifications/state"), "zoe@example.org", lambda: receive(self.servers, OWNER)
+        )
 
     def test_new_mail_does_not_make_the_home_page_read_its_other_parts(self):
         for _ in range(3):

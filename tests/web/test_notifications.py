@@ -25,7 +25,7 @@ class NotificationTests(ApiCase):
     async def listed(self):
         return (await self.ada.call("GET", "/notifications"))["notifications"]
 
-    async def test_pages_show_and_clear_what_the_api_lists(self):
+    async def test_pages_show_and_clear_what_the_api_lists_except_mail(self):
         browser = await self.browser()
         await self.share()
         await send_mail(self.cloud, "grace", "ada", "Lunch")
@@ -33,7 +33,7 @@ class NotificationTests(ApiCase):
         for path in ("/", "/notifications", "/notifications/list"):
             text = (await browser.get(path)).text
             self.assertIn("&lt;i&gt;Data", text)
-            self.assertEqual(text.count("Lunch"), 1)
+            self.assertEqual(text.count("Lunch"), int(path == "/"))  # in its list of mail
         await browser.post("/notifications/read", {"keys": keys["share"]})
         self.assertEqual([each["text"] for each in await self.listed()], ["Lunch · Text"])
 

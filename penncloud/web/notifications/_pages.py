@@ -21,8 +21,8 @@ from penncloud.web.notifications._live import state_of
 
 
 async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
-    """Return the values for `notifications/list.html`. The home page has a list of its own for mail."""
-    sources = [x for x in cloud.notifications.sources if not (is_home and x.name == "mail")]
+    """Return the values for `notifications/list.html`. Unread mail has its own lists and count."""
+    sources = [x for x in cloud.notifications.sources if x.name != "mail"]
     shown = (await cloud.notifications.news(user, sources)).notifications
     return {
         "notifications": shown,

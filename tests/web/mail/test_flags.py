@@ -44,7 +44,7 @@ class DeletedTests(FlagsCase):
 
     async def test_is_unread_nowhere_until_the_mark_is_removed(self):
         await self.deliver_only(b"Subject: Dinner\r\n\r\nText")
-        paths = ("/", "/notifications", "/mail/new?after=0", "/mail/search?q=is:unread")
+        paths = ("/", "/notifications/state", "/mail/new?after=0", "/mail/search?q=is:unread")
         for flags, rows, count in (([DELETED], "4 3* 2*", 3), ([], "4* 3* 2*", 4)):
             await self.store([4], *flags)
             self.assertEqual(await self.listed(), rows)

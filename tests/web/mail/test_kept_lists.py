@@ -54,7 +54,10 @@ class KeptListTests(MailCase):
         await self.check(change(), "2 messages")
 
     async def test_new_name_of_a_sender(self):
-        for path, name in (("/mail", "Alice Liddell"), ("/notifications", "Alice Hargreaves")):
+        for path, name in (
+            ("/mail", "Alice Liddell"),
+            ("/notifications/state", "Alice Hargreaves"),
+        ):
             await self.check(self.other.people.update("alice", full_name=name), name, path)
 
     async def test_former_member_does_not_see_the_mailbox(self):
