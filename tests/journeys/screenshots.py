@@ -82,6 +82,7 @@ class Photographer:
             ("users", "users"),
             ("user", f"users/{PEOPLE[0]}"),
             ("add-user", "add-user"),
+            ("groups", "groups"),
             ("addresses", "addresses"),
             ("mail-queue", "mail-queue"),
             ("tablets", "tablets"),

@@ -45,7 +45,8 @@ class ServersJourney(Journey):
         expect(row).to_contain_text("Stopped")
         self.assertEqual(self.cluster.state(victim), "dead")
         problem = page.locator(f'[data-finding="{victim}:down"]')
-        expect(problem).to_contain_text(f"penncloud node start {victim}")
+        start = problem.get_by_role("button", name=f"Start {victim}")
+        expect(start).to_be_visible()
         expect(page.locator("#summary")).to_contain_text("serious")
         page.get_by_role("button", name="Accept the warning about machines").click()
         expect(page.locator("#other-checks")).to_contain_text("1 warning accepted")
@@ -59,7 +60,7 @@ class ServersJourney(Journey):
         expect(page.get_by_role("alert")).to_have_count(0)
         expect(page.locator("#cells tbody tr").first).to_be_visible()
         page.goto(self.origin(admin) + "/admin")
-        self._start(page, victim)
+        start.click()
         expect(page.locator(f'tr[data-server="{victim}"]')).to_contain_text("Running")
         expect(problem).to_have_count(0)
 

@@ -270,7 +270,7 @@ class AdministrationTests(CostCase):
             "page: users": ("user000", "GET", "/admin/users"),
             "page: more users": ("user003", "GET", "/admin/users?after=user002"),
             "page: addresses": ("alias001", "GET", "/admin/addresses"),
-            "page: more addresses": ("group003", "GET", "/admin/addresses?groups=group001"),
+            "page: more groups": ("group003", "GET", "/admin/groups?after=group001"),
             "page: audit log": ("create account", "GET", "/admin/audit"),
             "page: chat": ("hello", "GET", "/chat"),
             "page: jobs": ("at least", "GET", "/admin/jobs"),

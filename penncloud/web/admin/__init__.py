@@ -123,6 +123,7 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
 
     addresses, queue, jobs = AddressPages(context), MailQueuePages(context), JobPages(context)
     get("/admin/addresses")(addresses.show)
+    get("/admin/groups")(addresses.groups)
     post("/admin/addresses/<kind>")(addresses.change)
     get("/admin/mail-queue")(queue.show)
     post("/admin/mail-queue/<action>")(queue.change)

@@ -1,4 +1,4 @@
-"""Admin page "Addresses": groups and aliases."""
+"""Admin pages "Addresses" and "Groups": the lists of aliases and groups, which share a form."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ _DONE: Final = {
     "save": "Address saved.",
     "delete": "Address deleted.",
 }
+_GROUP_DONE: Final = {"save": "Group saved.", "delete": "Group deleted."}
 _REFUSALS: Final = (
     BadName,
     NameTaken,
@@ -46,24 +47,38 @@ class AddressPages(AdminPages):
     ) -> bytes:
         """Show the addresses. After a problem, the form still has the text that was `entered`.
 
-        The arguments `groups` and `aliases` are the names after which these lists begin.
+        The argument `aliases` is the name after which the list begins.
         """
         cloud, starts = self._cloud, _starts(request)
-        groups = await cloud.groups.following(starts.get("groups", ""), PER_PAGE + 1)
+        if not starts and (after := request.query.text("groups", "")):  # an address of release 0.4
+            return see_other(request, f"/admin/groups?{urlencode({'after': after})}")
         aliases = await cloud.mail.aliases.following(starts.get("aliases", ""), PER_PAGE + 1)
         people = await cloud.people.get_many(name for each in aliases for name in each.targets)
         return self._page(
             request,
             "addresses",
             problem,
-            groups=sorted(groups[:PER_PAGE], key=lambda group: natural_key(group.name)),
             aliases=sorted(aliases[:PER_PAGE], key=lambda alias: natural_key(str(alias))),
-            last_group=groups[PER_PAGE - 1].name if len(groups) > PER_PAGE else "",
             last_alias=str(aliases[PER_PAGE - 1]) if len(aliases) > PER_PAGE else "",
             targets={str(each): [people[name] for name in each.targets] for each in aliases},
             starts=starts,
             title=self._title,
             entered=entered or {},
+        )
+
+    async def groups(
+        self, request: WebRequest, problem: str = "", entered: Mapping[str, str] | None = None
+    ) -> bytes:
+        """Like `show`, for the groups whose names follow the argument `after`."""
+        groups = await self._cloud.groups.following(request.query.text("after", ""), PER_PAGE + 1)
+        return self._page(
+            request,
+            "groups",
+            problem,
+            groups=sorted(groups[:PER_PAGE], key=lambda group: natural_key(group.name)),
+            last=groups[PER_PAGE - 1].name if len(groups) > PER_PAGE else "",
+            entered=entered if entered and entered["action"] == "create" else {},
+            done=_GROUP_DONE.get(request.query.text("done", ""), ""),
         )
 
     async def change(self, request: WebRequest, kind: str) -> bytes:
@@ -83,10 +98,13 @@ class AddressPages(AdminPages):
         except _REFUSALS as error:
             # A field of one line would join the lines of a pasted list.
             one_line = typed_members.replace("\n", "; ")
-            entered = {"kind": kind, "action": action, "name": name, "members": one_line}
-            return await self.show(request, sentence(error), entered)
+            entered = {"action": action, "name": name, "members": one_line}
+            show = self.groups if kind == "group" else self.show
+            return await show(request, sentence(error), entered)
         if (action, kind) == ("create", "group"):
             return see_other(request, f"/admin/groups/{name}?done=created")
+        if kind == "group":
+            return see_other(request, f"/admin/groups?done={action}")
         return see_other(
             request, "/admin/addresses?" + urlencode({"done": action, **_starts(request)})
         )
@@ -118,4 +136,4 @@ class AddressPages(AdminPages):
 
 def _starts(request: WebRequest) -> dict[str, str]:
     """Return the arguments that select a later page."""
-    return {key: name for key in ("groups", "aliases") if (name := request.query.text(key, ""))}
+    return {"aliases": name} if (name := request.query.text("aliases", "")) else {}

@@ -30,7 +30,7 @@ _REFUSALS: Final = (
 
 
 class GroupPages(AdminPages):
-    tab = "addresses"
+    tab = "groups"
     done = _DONE
 
     async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:

@@ -2,13 +2,56 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
+
+from attrs import frozen
 
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 
 CSV: Final = "text/csv; charset=utf-8"
+# The console does not open again with a question.
+_QUESTIONS: Final = ("confirm", "delete_owner")
+
+
+@frozen
+class _Tab:
+    key: str
+    title: str
+
+    @property
+    def path(self) -> str:
+        return "/admin" if self.key == "overview" else f"/admin/{self.key}"
+
+
+@frozen
+class _Section:
+    title: str
+    tabs: Sequence[_Tab]
+
+    def has(self, key: str) -> bool:
+        return any(each.key == key for each in self.tabs)
+
+
+def _sections(*, has_tablets: bool) -> list[_Section]:
+    tablets = {"tablets": "Tablets"} if has_tablets else {}
+    titles = {
+        "Overview": {"overview": "Overview"},
+        "People": {
+            "users": "Users",
+            "groups": "Groups",
+            "addresses": "Addresses",
+            "rooms": "Rooms",
+            "links": "Links",
+        },
+        "Cloud": {"servers": "Servers", "dns": "DNS", "backups": "Backups", "settings": "Settings"},
+        "Activity": {"mail-queue": "Mail queue", "jobs": "Jobs", "audit": "Audit log"},
+        "Data": {**tablets, "cells": "Raw data"},
+    }
+    return [
+        _Section(title, [_Tab(*each) for each in tabs.items()]) for title, tabs in titles.items()
+    ]
 
 
 class AdminPages(Pages):
@@ -27,9 +70,14 @@ class AdminPages(Pages):
         return await self._context.long_page(request, f"admin/{template}.html", **values)
 
     def _common_values(self, request: WebRequest, template: str) -> dict[str, Any]:
+        # PostgreSQL has no tablets that an administrator could manage.
+        has_tablets = not self._context.cluster.store.url
+        done = request.query.text("done", "")
         return {
             "tab": self.tab or template,
-            # PostgreSQL has no tablets that an administrator could manage.
-            "has_tablets": not self._context.cluster.store.url,
-            "done": self.done.get(request.query.text("done", ""), ""),
+            "has_tablets": has_tablets,
+            "sections": _sections(has_tablets=has_tablets),
+            "done": self.done.get(done, ""),
+            # Only responses to POST show secrets.
+            "is_place": request.method == b"GET" and not done and template not in _QUESTIONS,
         }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, ClassVar, Final
 
 from penncloud.services.base.concurrency import both
@@ -10,6 +11,7 @@ from penncloud.services.health.status import Health, NoSuchWarning
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._graphs import Graphs, graphs_of
+from penncloud.web.admin._remedies import remedy_for
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -31,8 +33,15 @@ class OverviewPages(ClusterPages):
         (status, servers), graphs = await both(state, self._graphs(request))
         now = self._cloud.environment.now()
         releases = {name: x.text(now) for name, x in self._health.checks.releases().items()}
+        known = servers["overview"].servers if servers["overview"] else ()
         return self._page(
-            request, "overview", status=status, graphs=graphs, releases=releases, **servers
+            request,
+            "overview",
+            status=status,
+            graphs=graphs,
+            releases=releases,
+            remedy_for=partial(remedy_for, servers=known, user=request.login.name),
+            **servers,
         )
 
     async def change(self, request: WebRequest, action: str) -> bytes:

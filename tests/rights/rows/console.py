@@ -43,7 +43,7 @@ def build(world):
 PEOPLE = [
     sees("GET /admin/add-user", ADMINS),
     only("GET /admin/(users|users.csv|users/newcomer|users/newcomer/profile|import|groups/lab)"),
-    only("GET /admin/(addresses|deletions|deletions/newcomer|rooms|links|settings)"),
+    only("GET /admin/(addresses|groups|deletions|deletions/newcomer|rooms|links|settings)"),
     only("GET (/admin/audit|/admin/audit.csv|/api/v1/audit)", reveals=True),
     only("POST /admin/add-user name=new&password=$password"),
     only("POST /admin/users/(invite|revoke id=$invitation)"),

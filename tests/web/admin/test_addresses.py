@@ -34,7 +34,7 @@ class AddressPagesTests(FrontendTests):
         """Mail to a group goes to the members that an administrator has entered."""
         await self.post("group", "create", "Board", "ada, grace")
         self.assertEqual(await self.receivers("board@example.org"), ["ada", "grace"])
-        self.assertIn("2 members", (await self.admin.get("/admin/addresses")).text)
+        self.assertIn("2 members", (await self.admin.get("/admin/groups")).text)
         await self.post("group", "save", "board", "grace")
         self.assertEqual(await self.receivers("board@example.org"), ["grace"])
         await self.post("group", "delete", "board")
@@ -45,16 +45,18 @@ class AddressPagesTests(FrontendTests):
         for number in "123":
             await self.post("group", "create", f"g{number}", "ada")
             await self.post("alias", "create", f"a{number}@example.net", "ada")
-        address, shown = "/admin/addresses", []
-        for more in ("groups", "aliases", ""):
+        old = await self.admin.get("/admin/addresses?groups=g2")
+        self.assertEqual(old.header("location"), "/admin/groups?after=g2")
+        address, shown = "/admin/groups", []
+        for _ in range(4):
             page = html.unescape((await self.admin.get(address)).text)
             shown.append(
                 re.findall(r'(?:"/admin/groups/|type="hidden" name="name" value=")(\w+)', page)
             )
-            link = re.search(f'href="([^"]+)">More {more}', page)
-            address = link[1] if link else ""
-        self.assertEqual(shown, [["g1", "g2", "a1", "a2"], ["g3", "a1", "a2"], ["g3", "a3"]])
-        self.assertEqual(address, "")
+            link = re.search('href="([^"]+)">More ', page)
+            address = link[1] if link else "/admin/addresses"
+        self.assertEqual(shown, [["g1", "g2"], ["g3"], ["a1", "a2"], ["a3"]])
+        self.assertIsNone(link)
         form = re.findall(r'action="(/admin/addresses/alias[^"]*)"', page)[0]
         saved = await self.admin.post(
             form, {"action": "save", "name": "a3@example.net", "members": "grace"}
