@@ -1,4 +1,4 @@
-// The pages of contacts: dialogs, further rows in the form, and arrow keys in the list.
+// The pages of contacts: dialogs, and further rows in the form.
 
 function addRow(button) {
   const last = button.previousElementSibling;
@@ -17,15 +17,5 @@ addEventListener("click", ({ target }) => {
     document.getElementById(button.dataset.opens).showModal();
   } else if (button) {
     addRow(button);
-  }
-});
-
-const stops = [...document.querySelectorAll(".contact-list a")];
-addEventListener("keydown", (event) => {
-  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-  const next = step && stops.includes(event.target) && stops[stops.indexOf(event.target) + step];
-  if (next) {
-    event.preventDefault();
-    next.focus();
   }
 });

@@ -25,7 +25,7 @@ class ContactsJourney(MailCase):
         expect(page.get_by_role("heading", name="Nils", exact=True)).to_be_visible()
         page.get_by_role("button", name="Delete").click()
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_role("link", name="nils@example.com")).to_be_visible()
+        expect(page.get_by_role("link", name="nils@example.com", exact=True)).to_be_visible()
 
         page.goto(origin + "/contacts/books")
         table = b"Name,Email,Groups\nOda,oda@example.org,Choir\n"
