@@ -1,13 +1,15 @@
-"""Home page: notifications, today's events, unread mail, recent files and used storage."""
+"""Home page: checklists, notifications, today's events, unread mail, recent files and used storage."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from datetime import date, datetime, timedelta, tzinfo
 from functools import partial
-from typing import Final
+from sys import getsizeof
+from typing import Any, Final
 
 from penncloud.services.base.records import RowCache
+from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import Overview
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
@@ -35,24 +37,31 @@ class _HomePage(Pages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._events = EventLists(context)
-        self._parts: RowCache[Hashable, str] = RowCache(
-            context.table, _KEPT_BYTES, context.environment.now
+        self._parts: RowCache[Hashable, Any] = RowCache(
+            context.table, _KEPT_BYTES, context.environment.now, lambda part: getsizeof(str(part))
         )
 
     async def show(self, request: WebRequest) -> bytes:
         user, zone, csrf = request.login.name, reader_zone.get(), request.csrf
         day = datetime.fromtimestamp(self._context.environment.now(), zone).date()
-        news, today, mail, files, storage = await self._parts.get_many(
+        news, today, mail, files, (checklists, storage) = await self._parts.get_many(
             {
                 ("news", user, zone, csrf): partial(self._news, user, csrf),
                 ("today", user, zone, day): partial(self._today, user, zone, day),
                 ("mail", user, zone): partial(self._mail, user),
                 ("files", user, zone): partial(self._files, user),
-                ("storage", user): partial(self._storage, user),
+                ("account", user, csrf): partial(self._checklists_and_storage, user, csrf),
             }
         )
         return self._context.page(
-            request, "home.html", news=news, today=today, mail=mail, files=files, storage=storage
+            request,
+            "home.html",
+            checklists=checklists,
+            news=news,
+            today=today,
+            mail=mail,
+            files=files,
+            storage=storage,
         )
 
     async def _news(self, user: str, csrf: str) -> str:
@@ -84,8 +93,18 @@ class _HomePage(Pages):
         files = [describe(entry, folder.names) for folder, entry in recent]
         return self._macro("home_parts.html", "files")(files)
 
-    async def _storage(self, user: str) -> str:
-        return self._macro("components.html", "storage")(await self._cloud.quotas.usage(user))
+    async def _checklists_and_storage(self, user: str, csrf: str) -> tuple[str, str]:
+        """These parts share the read of the account, so that a page without checklists costs no more."""
+        quotas = self._cloud.quotas
+        account, checklists = await self._cloud.feature(JoiningFeature).first_steps.of(user)
+        quota = account.quota if account else None
+        usage = await quotas.usage_within(
+            user, await quotas.default_quota() if quota is None else quota
+        )
+        storage = self._macro("components.html", "storage")(usage)
+        if not checklists:
+            return "", storage
+        return self._context.part("checklists.html", checklists=checklists, csrf=csrf), storage
 
     def _macro(self, template: str, name: str) -> Callable[..., str]:
         macro: Callable[..., str] = getattr(

@@ -73,6 +73,7 @@ def _send(servers, request):
 def _snapshot():
     servers = Servers(world().present)
     world().count_from(2000)
+    _send(servers, "POST /account/checklists/hide checklist=user")  # It is for the first days.
     for request in (_DELIVER, _POST, _UPLOAD) * _ITEMS:
         _send(servers, request)
         servers.clock.advance(1)

@@ -50,6 +50,7 @@ from penncloud.store.table import Unavailable
 # The names of checks that others refer to. `FAILURES` has the findings about checks that have failed.
 SERVERS: Final = "servers"
 JOBS: Final = "jobs"
+DNS: Final = "dns"
 FAILURES: Final = "failures"
 MAX_CHECKED: Final = 200
 _DNS_TIMEOUT_S: Final = 15.0
@@ -125,7 +126,7 @@ class Checks:
             Check(JOBS, "jobs", self._check_jobs, 5, 2 * _HOUR_S),
             Check("queue", "the mail queue", self._check_queue, 5, _HOUR_S),
             Check("trust", "incoming mail", self._check_trust, _REPORTS_KEPT_S),
-            Check("dns", "DNS records", self._check_dns, 60, _HOUR_S),
+            Check(DNS, "DNS records", self._check_dns, 60, _HOUR_S),
             Check("network", "addresses and port 25", self._check_networks, 5, 6 * _HOUR_S),
             Check("rspamd", "rspamd", self._check_rspamd, 30, _HOUR_S / 2),
             Check("oidc", "the provider of logins", self._check_provider, 300, 6 * _HOUR_S),

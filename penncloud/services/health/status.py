@@ -11,16 +11,18 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.findings import LEVELS, Finding, Level, worst_level
-from penncloud.services.base.records import TEXT, RowKind
+from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.common import Common
-from penncloud.services.health.checks import Checks
+from penncloud.services.health.checks import DNS, Checks
 from penncloud.services.health.latest import Latest
 
 HEALTH: Final = RowKind("health", "The problems of the cloud.")
 ACCEPTED: Final = HEALTH.columns(
     "accepted/ID", TEXT, "the administrator who has accepted this warning"
 )
+_DNS_PASSED: Final = HEALTH.column("dns-passed", MARK, "the DNS records for mail have been right")
 MAX_ACCEPTED: Final = 100
+_MARK_AGAIN_S: Final = 3600.0
 
 
 class NoSuchWarning(PennCloudError):
@@ -105,6 +107,7 @@ class Health:
         self._row = HEALTH.open(common.table)
         self._reading = Latest(common.environment.reactor, self.accepted)
         self._accepted: Collection[str] = ()
+        self._marking = Latest(common.environment.reactor, lambda: self._row.mark(_DNS_PASSED))
 
     async def status(self, patience_s: float | None = None) -> Status:
         """Return the state, also without the store. See `Checks.run`."""
@@ -113,7 +116,14 @@ class Health:
         if not isinstance(self._reading.outcome, Failure | None):
             self._accepted = self._reading.outcome
         checkup = await checking
+        dns = checkup.results.get(DNS)
+        if dns and dns.findings and worst_level(dns.findings) == "ok":
+            await self._marking.refresh(_MARK_AGAIN_S, patience_s)
         return _status((_entry(x, self._accepted) for x in checkup.findings), checkup.running)
+
+    async def has_passed_dns(self) -> bool:
+        """Return whether `status` has ever found the DNS records right. Raises Unavailable."""
+        return bool(await self._row.read(_DNS_PASSED))
 
     async def accepted(self) -> set[str]:
         """Return the ids of the accepted warnings. Raises Unavailable."""

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.common import Common
+from penncloud.services.joining.first_steps import FirstSteps
 from penncloud.services.joining.imports import Imports
 from penncloud.services.joining.invited_addresses import INVITED_ADDRESSES, InvitedAddresses
 from penncloud.services.joining.recovery import Recovery
@@ -26,6 +27,7 @@ class JoiningFeature(Feature):
         self.imports = Imports(common, mail.notices.send)
         self.sign_ups = SignUps(common)
         self.recovery = Recovery(common, mail)
+        self.first_steps = FirstSteps(common)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if address := await self.addresses.address_of(owner):

@@ -8,12 +8,14 @@ from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.oidc.links import LinkRefused
 from penncloud.services.identity.oidc.provider import CALLBACK_PATH
 from penncloud.web.account import _groups
+from penncloud.web.account._first_steps import FirstStepPages
 from penncloud.web.account._oidc import ProviderPages
+from penncloud.web.account._old_mail import MAX_FILE_BYTES, OldMailPage
 from penncloud.web.account._pages import AccountPages
 from penncloud.web.account._recovery import RecoveryPages
 from penncloud.web.account._tokens import TokenPage
 from penncloud.web.account._two_factor import LoginPages, SettingsPages
-from penncloud.web.core.application import Application, ErrorStatuses
+from penncloud.web.core.application import FORM_BYTES, Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
 
 
@@ -58,6 +60,20 @@ def mount(app: Application, context: WebContext) -> None:
 
     _groups.mount(app, context)
     _mount_two_factor(app, context)
+    _mount_first_steps(app, context)
+
+
+def _mount_first_steps(app: Application, context: WebContext) -> None:
+    get, post = app.route, partial(app.route, methods=["POST"])
+
+    pages, old_mail = FirstStepPages(context), OldMailPage(context)
+    post("/account/checklists/hide")(pages.hide)
+    get("/account/phone")(pages.phone)
+    get("/account/old-mail")(old_mail.show)
+    limit = MAX_FILE_BYTES + FORM_BYTES
+    post("/account/old-mail", streamed=True, csrf_in_body=True, max_body_bytes=limit)(
+        old_mail.upload
+    )
 
 
 def _mount_two_factor(app: Application, context: WebContext) -> None:

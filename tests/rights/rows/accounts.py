@@ -66,6 +66,11 @@ def _first_id(form):
 PAGES = [
     does("GET /(|session|share)", USERS),
     does("POST /meetings/room", USERS),
+    does("GET /account/(phone|old-mail)", USERS),
+    changes("POST /account/checklists/hide checklist=user", HOLD),
+    changes(
+        "POST /account/old-mail multipart file=Subject:+Old%0AFrom:+a@b.test%0A%0A$fresh", HOLD
+    ),
     sees("GET /account(|/tokens|/export)", HOLD),
     does("GET /account/(profile|mail-apps|file-apps|calendar-apps|apple.mobileconfig)", USERS),
     changes("POST /logout", HOLD),

@@ -10,7 +10,7 @@ from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.metrics import metrics_site, process_registry
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.findings import Finding
-from penncloud.services.health import checks
+from penncloud.services.health import checks, mail_findings
 from penncloud.smtp.settings_metric import SettingsMetric
 from penncloud.store.client.directory import NodeInfo
 from penncloud.web.admin import _overview
@@ -35,7 +35,8 @@ class OverviewCase(ApiCase):
             metrics_port=port.getHost().port, data_version=99, machine="machine-1",
         )  # fmt: skip
         self.frontend.directory.set(self.smtp)
-        self.cloud.features.remove(self.cloud.feature(BackupPlanFeature))  # It would miss a backup.
+        # It would miss a backup.
+        self.patch(self.cloud.feature(BackupPlanFeature), "findings", self.no_findings)
         self.check_feature = self.no_findings
         add_feature(self.cloud, findings=lambda: self.check_feature())  # noqa: PLW0108
         self.patch(_overview, "PATIENCE_S", None)
@@ -158,6 +159,21 @@ class DnsTests(OverviewCase):
         text = (await self.problems())["example.org:records"]["text"]
         self.assertIn("A mx.example.org (missing)", text)
         self.assertNotIn("MX", text)
+
+    async def test_right_records_tick_the_step_of_the_checklist(self):
+        findings = [Finding("warn", "example.org", "lacks records", key="records")]
+
+        async def check_records(*_):
+            return findings
+
+        self.patch(mail_findings, "check_records", check_records)
+        SettingsMetric(self.registry, Smtp(hostname="mx.example.org", resolver="127.0.0.1:1"))
+        await self.page()
+        self.assertIn('data-step="dns">', (await self.browser.get("/")).text)
+        findings = [Finding("ok", "example.org", "has the records")]
+        self.frontend.reactor.advance(3600)
+        await self.page()
+        self.assertIn('data-step="dns" data-done>', (await self.browser.get("/")).text)
 
     def test_the_metric_has_no_password(self):
         SettingsMetric(self.registry, Smtp(rspamd="http://a:secret@h:1/?password=secret"))

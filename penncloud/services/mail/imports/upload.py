@@ -1,0 +1,54 @@
+"""The mail in one file that a user has uploaded, as a source.
+
+Archives and compressed files are refused, so that the work of a frontend follows the size of the upload.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from penncloud.services.formats.archives import File
+from penncloud.services.formats.compression import decompress, peek
+from penncloud.services.formats.sources import Unreadable
+from penncloud.services.mail.imports.folder_names import typed_name
+from penncloud.services.mail.imports.formats import recognize
+from penncloud.services.mail.imports.mbox import read_mbox
+from penncloud.services.mail.imports.message_files import read_message
+from penncloud.services.mail.imports.source import SourceFolder, SourceMessage, text_pieces
+from penncloud.services.mail.message.summary import HEAD_BYTES
+
+_UNPACK = "it is an archive or compressed; unpack it, and upload the mbox file in it"
+
+
+class UploadedMail:
+    """An mbox file or one message. `folder` takes the place of the inbox."""
+
+    id = ""
+
+    def __init__(self, file: File, folder: str) -> None:
+        self._file = file
+        self._folder = typed_name(folder.strip() or "INBOX")
+        self._is_mbox = False
+
+    def folders(self) -> Sequence[SourceFolder]:
+        """Raises Unreadable if the file has another format."""
+        file = self._file
+        if peek(decompress(file.read()), 16)[0] != peek(file.read(), 16)[0]:
+            raise Unreadable(_UNPACK)
+        format_ = recognize(peek(text_pieces(file.read()), HEAD_BYTES)[0], file.name)
+        if format_ in ("zip", "tar"):
+            raise Unreadable(_UNPACK)
+        if format_ not in ("mbox", "message"):
+            raise Unreadable("it is neither an mbox file nor an .eml file")
+        self._is_mbox = format_ == "mbox"
+        return [SourceFolder(file.name, self._folder)]
+
+    def messages(
+        self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
+    ) -> Iterator[SourceMessage]:
+        file = self._file
+        if self._is_mbox:
+            pieces = text_pieces(file.read())
+            yield from read_mbox(pieces, file.position, lambda: 0.0, max_bytes, self._folder)
+        else:
+            yield read_message(file, 1.0, max_bytes, None)
