@@ -1,4 +1,6 @@
-"""Markdown of users as HTML that is safe in our pages: CommonMark with tables, strikethrough and bare links.
+"""Markdown of users as HTML that is safe in our pages.
+
+The dialect is CommonMark with tables, tasks, strikethrough and bare links.
 
 Importing this takes time and memory. A text of a megabyte takes seconds, so long ones are rendered in a
 process of their own, see `previews`.
@@ -6,16 +8,29 @@ process of their own, see `previews`.
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
+from urllib.parse import urlsplit
 
 import nh3
 from markdown_it import MarkdownIt, rules_inline
 from markdown_it.common.utils import unescapeAll
+from markdown_it.rules_core import StateCore
 from markdown_it.rules_inline import StateInline
 
 from penncloud.services.formats.links import SCHEMES, find_links, link_at
+
+Address = Callable[[str, str], str | None]
+
+_FORMULA: Final = re.compile(r"\$\$[^$]+\$\$|\$(?!\s)[^$\n]+(?<!\s)\$(?!\d)")
+_TASK: Final = re.compile(r"\[([ xX])\](?=\s|$)")
+# `clean` removes all fields, so checkboxes pass it as these marks. Its result cannot have them within a
+# text or an attribute, where it escapes angle brackets or quotes.
+_OPEN_TASK: Final = '<data value="open-task"></data>'
+_DONE_TASK: Final = '<data value="done-task"></data>'
+_ATTRIBUTES: Final = {**nh3.ALLOWED_ATTRIBUTES, "data": {"value"}}
 
 
 def _text(state: StateInline, is_silent: bool) -> bool:
@@ -48,24 +63,67 @@ def _push_link(state: StateInline) -> bool:
     return link is not None
 
 
+def _formula(state: StateInline, is_silent: bool) -> bool:
+    """Parse TeX between dollar signs as code, so that its backslashes and underscores stay."""
+    found = state.env.get("has_formulas") and _FORMULA.match(state.src, state.pos, state.posMax)
+    if not found:
+        return False
+    if not is_silent:
+        state.push("code_inline", "code", 0).content = found[0]
+    state.pos = found.end()
+    return True
+
+
+def _tasks(state: StateCore) -> None:
+    """Mark the items of lists that begin with `[ ]` or `[x]`."""
+    for item, block, text in zip(state.tokens, state.tokens[1:], state.tokens[2:], strict=False):
+        is_item = (item.type, block.type) == ("list_item_open", "paragraph_open")
+        if is_item and (found := _TASK.match(text.content)):
+            mark = _DONE_TASK if found[1].strip() else _OPEN_TASK
+            text.content = mark + text.content[found.end() :]
+
+
 _PARSER: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 _PARSER.inline.ruler.at("text", _text)
+_PARSER.inline.ruler.after("text", "formula", _formula)
+_PARSER.core.ruler.before("inline", "tasks", _tasks)
 
 
-def to_html(text: str, address: Callable[[str, str], str | None] = lambda _, url: url) -> str:
+def to_html(
+    text: str,
+    address: Address = lambda _, url: url,
+    *,
+    image_schemes: Collection[str] = (),
+    has_formulas: bool = False,
+) -> str:
+    """Return HTML without scripts, styles and forms. For `address` and `image_schemes`, see `clean`."""
+    html = _PARSER.render(text, {"has_formulas": has_formulas})
+    html = clean(html, address, image_schemes=image_schemes)
+    for mark, state in ((_OPEN_TASK, ""), (_DONE_TASK, " checked")):
+        html = html.replace(mark, f'<input type="checkbox" aria-label="Done" disabled{state}>')
+    return html
+
+
+def clean(html: str, address: Address, *, image_schemes: Collection[str] = ()) -> str:
     """Return HTML without scripts, styles and forms. Links open in a new window.
 
     `address` gets the tag ("a" or "img") and the address of each link and image, and returns the address to
-    use, or None for none.
+    use, or None for none. Only images can have the `image_schemes`.
     """
 
     def keep_attribute(tag: str, attribute: str, value: str) -> str | None:
-        is_address = (tag, attribute) in (("a", "href"), ("img", "src"))
-        return address(tag, value) if is_address else value
+        if (tag, attribute) not in (("a", "href"), ("img", "src")):
+            return value
+        try:
+            is_for_images = urlsplit(value).scheme in image_schemes
+        except ValueError:
+            return None
+        return None if is_for_images and tag != "img" else address(tag, value)
 
     return nh3.clean(
-        _PARSER.render(text),
+        html,
+        attributes=_ATTRIBUTES,
         attribute_filter=keep_attribute,
-        url_schemes=set(SCHEMES),
+        url_schemes={*SCHEMES, *image_schemes},
         set_tag_attribute_values={"a": {"target": "_blank"}},
     )

@@ -3,7 +3,7 @@
 - `renderer`: runs a child process for each file
 - `forking`, `render_parent`: the prepared process from which the children are forked
 - `render_child`: the child process, which has no access to files and little memory and time
-- `images`, `texts`, `tables`: what it does with images, PDF files and text
+- `images`, `texts`, `tables`, `notebooks`: what it does with images, PDF files and text
 - `documents`, `office`: how it reads the words of documents for the search
 - `document_reader`: which files have words, and reading several with one process
 - `portraits`: photos for profiles

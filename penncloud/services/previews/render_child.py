@@ -33,6 +33,8 @@ HAS_PASSWORD: Final = 5
 
 # Longer texts are cut.
 MAX_TEXT_BYTES: Final = 1_000_000
+# A notebook contains its images, and cannot be read in part.
+MAX_NOTEBOOK_BYTES: Final = 25_000_000
 # A quarter of the machine's memory, within these limits. A progressive JPEG file with 200 megapixels needs
 # 600 to 1,200 MB, and other JPEG files need less than 100 MB.
 _LEAST_MEMORY_BYTES: Final = 768 * 1024 * 1024
@@ -47,6 +49,15 @@ _MODULES: Final = {
     "sizes": (".image_sizes",),
 }
 _PICTURE_MODULES: Final = (".images", "pillow_heif", "pypdfium2")
+
+
+def is_notebook(name: str) -> bool:
+    return name.lower().endswith(".ipynb")
+
+
+def max_text_bytes(name: str) -> int:
+    """Return how much of the file with this name or address is read to show it as a text."""
+    return MAX_NOTEBOOK_BYTES if is_notebook(name) else MAX_TEXT_BYTES
 
 
 def main() -> None:
@@ -83,7 +94,7 @@ def render_input(kind: str, path: str) -> NoReturn:
     if kind == "text":
         from penncloud.services.previews import texts
 
-        render = partial(texts.render, path, is_cut=len(content) >= MAX_TEXT_BYTES)
+        render = partial(texts.render, path, is_cut=len(content) >= max_text_bytes(path))
         confine(_module_directories())
     elif kind == "words":
         from penncloud.services.previews import documents

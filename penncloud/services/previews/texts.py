@@ -1,4 +1,4 @@
-"""Text files as HTML: formatted Markdown, tables, and source code in colours."""
+"""Text files as HTML: formatted Markdown, tables, notebooks, and source code in colours."""
 
 from __future__ import annotations
 
@@ -15,10 +15,13 @@ from pygments.util import ClassNotFound
 
 from penncloud.services.formats import markdown
 from penncloud.services.formats.charsets import decode_unlabelled
+from penncloud.services.previews.notebooks import BadNotebook, render_notebook
 from penncloud.services.previews.tables import render_table
 
 # Longer texts are shown without colours, which would slow down the browser.
 _MAX_COLOURED_CHARS: Final = 200_000
+# Of a notebook that cannot be read.
+_MAX_SOURCE_CHARS: Final = 100_000
 # Addresses of a user's files, and of those that a link shares.
 _ROOT: Final = re.compile(r"/files/|/s/[^/]+/")
 
@@ -28,17 +31,29 @@ def render(path: str, content: bytes, *, is_cut: bool = False) -> bytes:
 
     Raises ValueError if it is not a text.
     """
-    text = decode_unlabelled(content, is_cut=is_cut)
-    if "\0" in text:
-        raise ValueError("binary data")
     name = unquote(path.rpartition("/")[2]).lower()
-    if name.endswith((".md", ".markdown")):
+    text = decode_unlabelled(content, is_cut=is_cut)
+    if name.endswith(".ipynb"):
+        html = _render_notebook(path, text)
+    elif "\0" in text:
+        raise ValueError("binary data")
+    elif name.endswith((".md", ".markdown")):
         html = f'<div class="markdown">{markdown.to_html(text, partial(_file_url, path))}</div>'
     elif name.endswith((".csv", ".tsv")) and (table := render_table(content, is_cut=is_cut)):
         html = table
     else:
         html = f'<pre class="source">{_render_source(name, text)}</pre>'
     return html.encode("utf-8", "replace")
+
+
+def _render_notebook(path: str, text: str) -> str:
+    """Return a notebook, or else the reason and how its file begins."""
+    try:
+        return render_notebook(text, partial(_file_url, path))
+    except BadNotebook as error:
+        problem = str(error)
+    source = "" if "\0" in text else f'<pre class="source">{escape(text[:_MAX_SOURCE_CHARS])}</pre>'
+    return f'<p class="problem">{escape(problem)}</p>{source}'
 
 
 def _render_source(name: str, text: str) -> str:

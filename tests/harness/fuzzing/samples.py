@@ -199,3 +199,10 @@ PUSH_ENDPOINTS = (
     b"120",
     b"Tue, 14 Nov 2023 22:15:00 GMT",
 )
+
+NOTEBOOKS = [
+    b'{"cells": [{"cell_type": "markdown", "source": ["# a\\n", "- [x] $b$ ![](attachment:c)"],'
+    b' "attachments": {"c": {"image/png": "AAAA"}}}, {"cell_type": "code", "source": "import os",'
+    b' "outputs": [{"output_type": "stream", "text": "a\\rb"}, {"data": {"text/html": "<p>a"}}]}]}',
+    b'{"worksheets": [{"cells": [{"cell_type": "code", "input": ["a"], "outputs": [{"svg": "<svg/>"}]}]}]}',
+]

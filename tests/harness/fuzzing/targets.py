@@ -62,7 +62,7 @@ from penncloud.services.mail.message import (
 )
 from penncloud.services.mail.message.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
-from penncloud.services.previews import documents
+from penncloud.services.previews import documents, notebooks
 from penncloud.services.previews.tables import render_table
 from penncloud.services.push import protocol as push
 from penncloud.smtp import commands, conversion, data
@@ -405,6 +405,11 @@ def text_file(given):
         render_table(given)
 
 
+def notebook(given):
+    with suppress(notebooks.BadNotebook):
+        assert "<script" not in notebooks.render_notebook(_text(given), lambda _, url: url)
+
+
 def document(given):
     """The input is a whole file, and also the XML in documents, whose checksums no mutation would pass."""
     contents = [("txt", given), ("html", given), ("fodt", given)]
@@ -475,6 +480,7 @@ TARGETS = {
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),
         Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
+        Target(notebook, samples.NOTEBOOKS, 64 * _KIB),
         Target(text_file, samples.TEXT_FILES, 64 * _KIB),
         Target(document, samples.DOCUMENTS, 32 * _KIB),
         Target(
