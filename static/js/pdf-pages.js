@@ -1,6 +1,8 @@
 // PDF files in the viewer, decoded by pdf.js. Only the pages near the visible ones are drawn.
 
 import { AnnotationType, getDocument, GlobalWorkerOptions, PasswordResponses, TextLayer } from "../vendor/pdfjs/pdf.min.mjs";
+import { PageNumber } from "./pdf-page-number.js";
+import { PdfSearch, readText } from "./pdf-search.js";
 
 const VENDOR = new URL("../vendor/pdfjs/", import.meta.url).href;
 GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
@@ -8,8 +10,8 @@ GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
 const MAX_PIXELS = 16_000_000;
 const REDRAW_MS = 150;
 
-/** Show the file at `url` in `stage`. Throws if it is damaged. */
-export async function showPdf(stage, url) {
+/** Show the file at `url` in `stage`, and the `tools` for page numbers and the search. Throws if it is damaged. */
+export async function showPdf(stage, url, tools) {
   const task = getDocument({ url, wasmUrl: `${VENDOR}wasm/`, disableAutoFetch: true });
   const form = stage.querySelector("[data-pdf-password]");
   task.onPassword = (answer, reason) => askForPassword(form, answer, reason === PasswordResponses.INCORRECT_PASSWORD);
@@ -39,10 +41,21 @@ export async function showPdf(stage, url) {
   stage.prepend(pages);
 
   const visible = new Set();
+  const number = new PageNumber(tools.querySelector("[data-pdf-number]"), stage, pages.children, visible);
+  const search = new PdfSearch(tools.querySelector("[data-pdf-search]"), file, pages.children, () => number.value - 1);
+  tools.hidden = false;
+  tools.addEventListener("keydown", (event) => {
+    if (event.key === "Escape") {
+      event.preventDefault();
+      search.clear();
+      stage.focus();
+    }
+  });
   const update = async (page) => {
-    const parts = await draw(file, page);
+    const { parts, items, spans } = await draw(file, page);
     if (visible.has(page)) {
       page.replaceChildren(...parts);
+      search.pageDrawn(page, items, spans);
     }
   };
   const scrolling = new IntersectionObserver(
@@ -54,8 +67,10 @@ export async function showPdf(stage, url) {
         } else {
           visible.delete(target);
           target.replaceChildren();
+          search.pageRemoved(target);
         }
       }
+      number.update();
     },
     { root: stage, rootMargin: "100%" },
   );
@@ -91,7 +106,7 @@ function askForPassword(form, answer, wasWrong) {
   };
 }
 
-/** Return the picture of a page, its text, which can be selected, and its links. */
+/** Return the `parts` of a page: its picture, its text, which can be selected, and its links. The `spans` show the text's `items`. */
 async function draw(file, element) {
   const page = await file.getPage(Number(element.dataset.page));
   const size = page.getViewport({ scale: 1 });
@@ -107,11 +122,14 @@ async function draw(file, element) {
   const text = document.createElement("div");
   text.className = "page-text";
   text.style.setProperty("--total-scale-factor", viewport.scale);
-  await new TextLayer({ textContentSource: page.streamTextContent(), container: text, viewport }).render();
+  const content = await readText(page);
+  const layer = new TextLayer({ textContentSource: content, container: text, viewport });
+  await layer.render();
 
   const annotations = await page.getAnnotations();
   const links = annotations.filter((each) => each.annotationType === AnnotationType.LINK && (each.url || each.dest));
-  return [canvas, text, ...links.map((link) => createLink(file, element, link, viewport))];
+  const parts = [canvas, text, ...links.map((link) => createLink(file, element, link, viewport))];
+  return { parts, items: content.items, spans: layer.textDivs };
 }
 
 function createLink(file, element, { url, dest, rect }, viewport) {

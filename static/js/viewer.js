@@ -3,6 +3,10 @@
 // Links with `data-preview` lead to the page of a file (web/files/templates/preview.html). Here, that page is fetched and put into a
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
+import { isPlainClick, parsePage } from "./navigation.js";
+import { hideNotice } from "./notice.js";
+import { connectActions } from "./viewer-actions.js";
+
 const SWIPE_PX = 60;
 // Pages of neighbours that are kept.
 const MAX_PAGES = 8;
@@ -11,18 +15,21 @@ const pageViewer = document.querySelector("[data-viewer]"); // null unless this 
 const dialog = pageViewer ? null : document.createElement("dialog");
 const container = dialog ?? pageViewer.parentElement;
 const pages = new Map(); // address -> promise of the element with the file
-let listPage = null; // document with the links to all files
+let listPage = pageViewer ? null : document; // document with the links to all files
 let title = document.title; // of the page below the dialog
-let shown = pageViewer ? location.href : ""; // address of the file
+let below = ""; // address of that page
+let shown = pageViewer ? location.href : ""; // address of the chosen file, which may still be loading
 
 const find = (name) => container.querySelector(`[data-viewer-${name}]`);
-const isOpen = () => Boolean(pageViewer || dialog.open);
+// The query string differs between the versions of a file.
+const leadsTo = (link, url) => link.pathname === new URL(url).pathname;
+const linksIn = (page) => [...(page?.querySelectorAll("a[data-preview]") ?? [])];
 
 // Pages of files
 
 async function fetchPage(url) {
   const response = await fetch(url, { headers: { accept: "text/html" } });
-  return new DOMParser().parseFromString(await response.text(), "text/html");
+  return parsePage(await response.text());
 }
 
 async function fetchViewer(url) {
@@ -52,13 +59,16 @@ async function show(url) {
   try {
     viewer = await load(url);
   } catch {
-    location.assign(url);
+    if (shown === url) {
+      location.assign(url);
+    }
     return;
   }
   if (shown !== url) {
     return; // Another file was chosen meanwhile.
   }
-  const focused = document.activeElement?.getAttributeNames().find((name) => name.startsWith("data-viewer-"));
+  const focused = document.activeElement?.getAttributeNames().find((name) => /^data-viewer-(?!version$)/.test(name));
+  forgetNotice();
   container.replaceChildren(document.importNode(viewer, true));
   document.title = `${viewer.dataset.title} · PennCloud`;
   if (dialog && !dialog.open) {
@@ -68,31 +78,43 @@ async function show(url) {
   (container.querySelector(`[${focused ?? "data-viewer-stage"}]:not([hidden])`) ?? find("stage")).focus();
 }
 
+/** End the offer to undo something in the file that is being left. */
+function forgetNotice() {
+  if (container.querySelector("[data-notice]:not(:empty)")) {
+    hideNotice();
+  }
+}
+
 async function showContent() {
   connectNeighbours().catch(() => {});
   const stage = find("stage");
   if (stage.dataset.pdf) {
     try {
       const { showPdf } = await import("./pdf-pages.js");
-      await showPdf(stage, stage.dataset.pdf);
+      await showPdf(stage, stage.dataset.pdf, stage.parentElement.querySelector("[data-pdf-tools]"));
     } catch {
       stage.querySelector("[data-viewer-problem]").hidden = false;
     }
   }
 }
 
+/** Return the links to the chosen file and its neighbours, as far as the list has them. */
+function linksAround() {
+  const links = linksIn(listPage);
+  const index = links.findIndex((link) => leadsTo(link, shown));
+  return index < 0 ? {} : { own: links[index], next: links[index + 1], previous: links[index - 1] };
+}
+
 /** Set the links to the next and previous file, and load these files if they are images. */
 async function connectNeighbours() {
   const url = shown;
-  listPage ??= pageViewer ? await fetchPage(find("close").href) : document;
-  const links = [...listPage.querySelectorAll("a[data-preview]")];
-  const index = links.findIndex((link) => link.href === url);
-  if (index < 0 || url !== shown) {
+  listPage ??= await fetchPage(find("close").href);
+  if (url !== shown) {
     return;
   }
+  const { own, ...neighbours } = linksAround();
   // The list loads more files when its end is near.
-  links[index].scrollIntoView({ block: "nearest" });
-  const neighbours = { next: links[index + 1], previous: links[index - 1] };
+  own?.scrollIntoView({ block: "nearest" });
   for (const [name, link] of Object.entries(neighbours)) {
     find(name).hidden = !link;
     find(name).href = link?.href ?? "";
@@ -105,13 +127,27 @@ async function connectNeighbours() {
   }
 }
 
+function change(url) {
+  history.replaceState(history.state, "", url);
+  return show(url);
+}
+
 function step(name) {
-  const button = find(name);
-  if (!button.hidden) {
-    history.replaceState(history.state, "", button.href);
-    show(button.href);
+  const link = linksAround()[name];
+  if (link) {
+    change(link.href);
   }
 }
+
+connectActions(container, {
+  chosen: () => shown,
+  async showChanged(url, from) {
+    pages.clear();
+    if (shown === from) {
+      await change(url);
+    }
+  },
+});
 
 function close() {
   if (pageViewer) {
@@ -121,8 +157,8 @@ function close() {
   }
 }
 
-// History: an open dialog is one step, however many files are shown in it. Other scripts use the same event, so pages load this
-// one first.
+// History: an open dialog is one step, however many files are shown in it. Other scripts get the event only if the page below
+// the dialog has to change.
 
 addEventListener("popstate", (event) => {
   if (pageViewer) {
@@ -130,31 +166,38 @@ addEventListener("popstate", (event) => {
   } else if (event.state?.isViewer) {
     event.stopImmediatePropagation();
     show(location.href);
-  } else if (dialog.open) {
-    event.stopImmediatePropagation(); // The page below has not changed.
-    const link = [...document.querySelectorAll("a[data-preview]")].find((each) => each.href === shown);
+  } else if (shown) {
+    if (location.href === below) {
+      event.stopImmediatePropagation();
+    }
+    const link = linksAround().own;
     shown = "";
+    forgetNotice();
     document.title = title;
     dialog.close();
     container.replaceChildren(); // Stops audio and video.
     pages.clear();
     link?.focus();
+  } else {
+    below = "";
   }
-});
+}, { capture: true });
 
 // Mouse and keyboard
 
 document.addEventListener("click", (event) => {
-  if (event.defaultPrevented || event.button || event.metaKey || event.ctrlKey || event.shiftKey || event.altKey) {
+  if (!isPlainClick(event)) {
     return;
   }
   const link = event.target.closest("a");
   if (!container.contains(event.target)) {
     if (link?.dataset.preview !== undefined) {
       event.preventDefault();
-      title = document.title;
-      history.pushState({ isViewer: true }, "", link.href);
-      show(link.href);
+      if (!shown) {
+        [title, below] = [document.title, location.href];
+        history.pushState({ isViewer: true }, "", link.href);
+      }
+      change(link.href);
     }
   } else if (link?.matches("[data-viewer-previous], [data-viewer-next]")) {
     event.preventDefault();
@@ -162,13 +205,26 @@ document.addEventListener("click", (event) => {
   } else if (link?.matches("[data-viewer-close]")) {
     event.preventDefault();
     close();
+  } else if (link?.matches("[data-viewer-version]")) {
+    event.preventDefault();
+    change(link.href);
   } else if (event.target.closest("[data-viewer-zoom]") || event.target.matches(".stage > img")) {
     zoom(event);
   }
 });
 
 document.addEventListener("keydown", (event) => {
-  if (!isOpen() || event.ctrlKey || event.metaKey || event.altKey || event.target.matches("video, audio")) {
+  if (!shown || event.defaultPrevented || container.querySelector("dialog[open], :popover-open")) {
+    return;
+  }
+  const field = pdfField(event);
+  if (field) {
+    event.preventDefault();
+    field.focus();
+    field.select();
+    return;
+  }
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches("video, audio, [data-pdf-tools] input")) {
     return;
   }
   // A password that is being typed needs these keys. Arrows still lead past an empty field.
@@ -178,21 +234,38 @@ document.addEventListener("keydown", (event) => {
   const action = {
     ArrowLeft: () => step("previous"),
     ArrowRight: () => step("next"),
-    Escape: pageViewer && close, // A dialog has the event `cancel`.
-    z: zoom,
+    Escape: !dialog?.open && close, // An open dialog has the event `cancel`.
+    z: undoOrZoom,
   }[event.key];
-  const isScrolling = event.key.startsWith("Arrow") && (find("stage").matches(".zoomed") || event.target.matches(".sheet"));
+  const isScrolling = event.key.startsWith("Arrow") && (find("stage")?.matches(".zoomed") || event.target.matches(".sheet, .output"));
   if (action && !isScrolling) {
     event.preventDefault();
+    event.stopPropagation();
     action(event);
   }
-});
+}, { capture: true });
+
+/** Return the field of a PDF file to which a key leads, if any. */
+function pdfField({ key, ctrlKey, metaKey, altKey, target }) {
+  const names = ctrlKey || metaKey ? { f: "search" } : target.matches("input") ? {} : { "/": "search", g: "number" };
+  return !altKey && names[key] && container.querySelector(`[data-pdf-tools]:not([hidden]) [data-pdf-${names[key]}] input`);
+}
+
+function undoOrZoom(event) {
+  // The last button closes the notice.
+  const undo = container.querySelector("[data-notice] button:not(:last-child)");
+  if (undo) {
+    undo.click();
+  } else {
+    zoom(event);
+  }
+}
 
 // Zoom: an image's own size, or twice the size that fits into the window if that is larger.
 
 function zoom({ clientX = 0, clientY = 0, target }) {
   const stage = find("stage");
-  const content = stage.querySelector(":scope > :is(img, .pdf-pages)");
+  const content = stage?.querySelector(":scope > :is(img, .pdf-pages)");
   if (!content) {
     return;
   }
@@ -232,7 +305,7 @@ container.addEventListener("pointerdown", (event) => {
 let touched = null;
 container.addEventListener("touchstart", (event) => {
   const isFree = event.touches.length === 1 && visualViewport.scale === 1;
-  touched = isFree && !event.target.closest(".zoomed, video, audio, pre, table") ? event.touches[0] : null;
+  touched = isFree && !event.target.closest(".zoomed, video, audio, pre, table, .output, .menu, .share, input") ? event.touches[0] : null;
 }, { passive: true });
 container.addEventListener("touchend", ({ changedTouches: [end] }) => {
   const [x, y] = touched ? [end.clientX - touched.clientX, end.clientY - touched.clientY] : [0, 0];
@@ -278,7 +351,8 @@ if (dialog) {
     event.preventDefault();
     close();
   });
-  document.body.append(dialog);
+  // First in the page, so that notices and "Share" use the elements within it while it is open.
+  document.body.prepend(dialog);
 } else {
   showContent();
   // It may have failed before this script was loaded.

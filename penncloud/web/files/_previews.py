@@ -1,21 +1,23 @@
 """Previews of files: thumbnails, and the viewer.
 
 The viewer has the address of the file with `?preview=1`. It is a page; scripts show it over the list of files
-(`js/viewer.js`).
+(`js/viewer.js`). With `&version=NUMBER`, it shows an earlier content of the file.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing, suppress
 from typing import Any, Final, Literal
+from urllib.parse import quote, urlencode
 
 from markupsafe import Markup
 
+from penncloud.platform.sizes import size_text
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import PictureKind, Pictures
 from penncloud.services.files.home.home import Home
-from penncloud.services.files.tree.entries import Denied, Entry
+from penncloud.services.files.tree.entries import Denied, Entry, FileVersion
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.previews import render_child
@@ -26,8 +28,8 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import viewer_kind
 from penncloud.web.files._notes import edit_url
 
-# Longer texts are cut.
-MAX_TEXT_BYTES: Final = render_child.MAX_TEXT_BYTES
+# The most that the viewer reads of any file. Only notebooks need so much.
+MAX_TEXT_BYTES: Final = render_child.MAX_NOTEBOOK_BYTES
 
 
 async def requested_preview(
@@ -47,17 +49,66 @@ async def requested_preview(
         raise Denied("download")
     query = request.query
     if query.text("preview", ""):
-        content = home.read(entry, 0, MAX_TEXT_BYTES)
-        can_edit = isinstance(home, Home) and entry.can_change
-        editor = edit_url(entry.folder, entry.name) if can_edit else ""
-        return await viewer_page(context, request, file, folder_url, content, editor=editor)
+        if isinstance(home, Home):
+            return await _page_with_versions(
+                context, request, home, entry, file, folder_url=folder_url
+            )
+        content = home.read(entry, 0, render_child.max_text_bytes(entry.name))
+        return await viewer_page(context, request, file, folder_url, content)
     kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
     for kind in kinds:
         if blob_id := query.text(kind, ""):
+            if isinstance(home, Home) and query.text("version", ""):
+                entry = _requested_version(request, await home.versions(entry)).of(entry)
             if blob_id != entry.blob.id:
                 raise WebError(404, "This file has been changed.")
             return await picture_response(context, request, home, entry, kind)
     return None
+
+
+async def _page_with_versions(
+    context: WebContext,
+    request: WebRequest,
+    home: Home,
+    entry: Entry,
+    file: dict[str, Any],
+    *,
+    folder_url: str,
+) -> bytes:
+    """Return the page of a file of `home`, or of one of its versions. Visitors of links see none."""
+    versions = await home.versions(entry) if entry.has_versions else []
+    version = _requested_version(request, versions) if request.query.text("version", "") else None
+    authors = (entry.author, *(each.author for each in versions)) if versions else ()
+    if version is not None:
+        query = urlencode({"folder": entry.folder, "name": entry.name, "number": version.number})
+        file = file | {
+            "size": version.size,
+            "size_text": size_text(version.size),
+            "view": f"/file/version?{query}&view=1",
+            "version_url": f"/file/version?{query}",
+            "picture": f"{file['url']}?picture={version.blob.id}&version={version.number}",
+        }
+    shown = entry if version is None else version.of(entry)
+    return await viewer_page(
+        context,
+        request,
+        file,
+        folder_url,
+        home.read(shown, 0, render_child.max_text_bytes(entry.name)),
+        editor=edit_url(entry.folder, entry.name) if entry.can_change and not version else "",
+        entry=entry,
+        version=version,
+        versions=versions[::-1],
+        people=await context.cloud.people.get_many(authors),
+    )
+
+
+def _requested_version(request: WebRequest, versions: Sequence[FileVersion]) -> FileVersion:
+    number = request.query.integer("version", 0, 1, 2**63 - 1)
+    for version in versions:
+        if version.number == number:
+            return version
+    raise WebError(404, "This version has been deleted or restored.")
 
 
 async def picture_response(
@@ -92,15 +143,24 @@ async def viewer_page(
     content: AsyncGenerator[bytes, None],
     *,
     editor: str = "",
+    **stored: Any,
 ) -> bytes:
-    """Return the page of a file. `content` yields its first `MAX_TEXT_BYTES`, and is read for texts.
+    """Return the page of a file. `content` yields its first bytes, and is read for texts.
 
-    `editor` is the address at which the user can edit it if it is a text.
+    `editor` is the address at which the user can edit it if it is a text. `stored` has the further values
+    of the template for a file in Files.
     """
     kind, text = viewer_kind(file["name"]), Markup("")
-    if kind in ("text", ""):
+    is_notebook = render_child.is_notebook(file["name"])
+    max_bytes = render_child.max_text_bytes(file["name"])
+    is_cut = file["size"] > max_bytes
+    if kind in ("text", "") and not (is_notebook and is_cut):
+        # The name tells the format, but the address of a mail's attachment does not end with it.
+        path = f"{file['url'].rpartition('/')[0]}/{quote(file['name'], safe='')}"
         with suppress(CannotRender):  # It is not a text.
-            html = await context.renderer.render(_client(request), "text", file["url"], content)
+            html = await context.renderer.render(
+                _client(request), "text", path, _head(content, max_bytes)
+            )
             text = Markup(html.decode())
         kind = "text" if text else ""
     return context.page(
@@ -111,8 +171,19 @@ async def viewer_page(
         kind=kind,
         text=text,
         editor=editor,
-        is_cut=file["size"] > MAX_TEXT_BYTES,
+        is_cut=is_cut,
+        is_notebook=is_notebook,
+        **{"entry": None, "version": None, "versions": ()} | stored,
     )
+
+
+async def _head(content: AsyncGenerator[bytes, None], size: int) -> AsyncGenerator[bytes, None]:
+    async with aclosing(content) as pieces:
+        async for piece in pieces:
+            yield piece[:size]
+            size -= len(piece)
+            if size <= 0:
+                return
 
 
 def _client(request: WebRequest) -> str:

@@ -1,0 +1,57 @@
+// What the viewer can do with a file in Files: share it, copy its link, and restore a version.
+
+import { isPlainClick, loadPage } from "./navigation.js";
+import { showNotice } from "./notice.js";
+
+const showError = (error) => showNotice(`That did not work. ${error.message}`);
+
+async function share(link) {
+  const query = new URLSearchParams(link.search);
+  await (await import("./files/share.js")).share(query.get("folder"), query.get("name"));
+}
+
+async function copyLink(path) {
+  const url = location.origin + path;
+  // Only secure pages have the clipboard.
+  const isCopied = await navigator.clipboard?.writeText(url).then(() => true, () => false);
+  showNotice(isCopied ? "Link copied. It works for everybody who has access." : `Copy this link: ${url}`);
+}
+
+/** Submit a form that restores a version, and show the file at `url`. The answer has such a form for the replaced version. */
+async function restore(viewer, form, url, { canUndo }) {
+  const from = viewer.chosen();
+  const answer = await loadPage(form.getAttribute("action"), { method: "POST", body: new URLSearchParams(new FormData(form)) });
+  await viewer.showChanged(url, from);
+  if (viewer.chosen() === url) {
+    const undo = () => restore(viewer, answer.querySelector(".done form"), url, { canUndo: false }).catch(showError);
+    showNotice("Version restored.", canUndo ? undo : null);
+  }
+}
+
+/**
+ * Make the buttons in `container` work.
+ *
+ * `viewer.chosen()` returns the address of the chosen file. `viewer.showChanged(url, from)` loads a file that has changed, unless
+ * the user has left the address `from`.
+ */
+export function connectActions(container, viewer) {
+  container.addEventListener("click", (event) => {
+    const link = event.target.closest("[data-viewer-share]");
+    const copy = event.target.closest("[data-viewer-copy]");
+    if (link && isPlainClick(event)) {
+      event.preventDefault();
+      share(link).catch(showError);
+    } else if (copy) {
+      copyLink(copy.dataset.viewerCopy);
+    }
+  });
+  container.addEventListener("submit", async (event) => {
+    const { target: form, submitter } = event;
+    if (form.matches("[data-viewer-restore]")) {
+      event.preventDefault();
+      submitter.disabled = true;
+      await restore(viewer, form, form.querySelector("a").href, { canUndo: true }).catch(showError);
+      submitter.disabled = false;
+    }
+  });
+}

@@ -1,0 +1,151 @@
+"""The viewer: sharing, versions, notebooks, and page numbers and the search in PDF files."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+from playwright.sync_api import expect
+
+from tests.journeys.browser import Visitor
+from tests.journeys.journey import Journey
+from tests.journeys.test_viewer import _STORE
+from tests.services.previews.test_notebooks import PNG, code, notebook, printed, prose, result
+
+_REPLACE = """async ([name, body]) => {
+  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
+  const {entries} = await (await fetch("/file/list?folder=root")).json();
+  const replace = entries.find((each) => each.name === name).version;
+  const url = `/file/content?${new URLSearchParams({folder: "root", name, replace})}`;
+  return (await fetch(url, {method: "PUT", headers, body})).ok;
+}"""
+
+
+def pdf_with_pages(pages: list[list[str]]) -> bytes:
+    """Return a PDF file with these lines on its pages."""
+    kids = " ".join(f"{4 + 2 * index} 0 R" for index in range(len(pages)))
+    objects = [
+        "<</Type/Catalog/Pages 2 0 R>>",
+        f"<</Type/Pages/Kids[{kids}]/Count {len(pages)}>>",
+        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>",
+    ]
+    for lines in pages:
+        text = "BT /F1 24 Tf 30 TL 50 400 Td " + " ".join(f"({each}) '" for each in lines) + " ET"
+        objects += [
+            f"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents {len(objects) + 2} 0 R"
+            "/Resources<</Font<</F1 3 0 R>>>>>>",
+            f"<</Length {len(text)}>> stream\n{text}\nendstream",
+        ]
+    body = "".join(f"{number} 0 obj {each} endobj\n" for number, each in enumerate(objects, 1))
+    return f"%PDF-1.4\n{body}trailer <</Root 1 0 R>>".encode("cp1252")
+
+
+class ViewerToolsJourney(Journey):
+    def open_folder(self, name: str, files: dict[str, bytes]) -> Visitor:
+        visitor = self.new_user(name)
+        visitor.page.goto(self.origin(visitor) + "/files/")
+        for file, content in files.items():
+            self.assertEqual(
+                visitor.page.evaluate(_STORE, [file, b64encode(content).decode()]), 201
+            )
+        visitor.page.reload()
+        return visitor
+
+    def test_page_numbers_and_search_in_a_pdf_file(self) -> None:
+        pages = [[f"Chapter {number}"] for number in range(1, 13)]
+        pages[1] += ["The Café budget (draft)"]
+        pages[9] += ["A large CAFE bud-", "get, and one more cafe", "budget"]
+        visitor = self.open_folder("viveka", {"a.pdf": pdf_with_pages(pages), "b.txt": b"b"})
+        page = visitor.page
+        number, current = page.get_by_label("Page", exact=True), page.locator("mark[aria-current]")
+        status = page.get_by_role("search", name="This file").get_by_role("status")
+        page.get_by_role("link", name="a.pdf", exact=True).click()
+        expect(page.get_by_text("of 12")).to_be_visible()
+        page.keyboard.type("g7\n")
+        expect(page.get_by_text("Chapter 7")).to_be_in_viewport()
+        expect(number).to_have_value("7")
+        page.keyboard.type("g99\n")
+        expect(page.get_by_text("Chapter 12")).to_be_in_viewport()
+        page.locator('[data-page="5"]').evaluate("page => page.scrollIntoView()")
+        expect(number).to_have_value("5")
+
+        page.keyboard.press("Control+f")
+        page.keyboard.press("ArrowRight")
+        page.keyboard.insert_text("cafe budget")
+        expect(status).to_have_text("2 of 3")
+        expect(current).to_have_text(["CAFE bud-", "get"])
+        expect(current.first).to_be_in_viewport()
+        expect(number).to_have_value("10")
+        self.check_page(visitor)
+        page.keyboard.press("Enter")
+        expect(current).to_have_text(["cafe", "budget"])
+        page.get_by_role("button", name="Next match").click()
+        expect(status).to_have_text("1 of 3")
+        expect(current).to_have_text(["Café budget"])
+        expect(current).to_be_in_viewport()
+        page.keyboard.press("/")
+        page.keyboard.insert_text("(draft")
+        expect(status).to_have_text("1 of 1")
+        page.keyboard.insert_text("s")
+        expect(status).to_have_text("No matches")
+        page.keyboard.press("Escape")
+        expect(page.get_by_label("Find in this file")).to_have_value("")
+        expect(page.get_by_role("region", name="Content")).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(page.get_by_role("dialog")).to_be_hidden()
+
+    def test_share_copy_link_and_versions_with_latency(self) -> None:
+        bob = self.new_user("vasco")
+        visitor = self.open_folder("valeska", {"plan.md": b"# Draft", "z.txt": b"last"})
+        page = visitor.page
+        self.assertTrue(page.evaluate(_REPLACE, ["plan.md", "# Final"]))
+        visitor.context.grant_permissions(["clipboard-read", "clipboard-write"])
+        page.reload()
+        visitor.slow_down()
+        page.get_by_role("link", name="plan.md", exact=True).click()
+        viewer = page.get_by_role("article", name="plan.md")
+        viewer.get_by_role("link", name="Share").click()
+        dialog = page.get_by_role("dialog", name="Share “plan.md”")
+        dialog.get_by_label("Add people or groups").fill("vasco")
+        dialog.get_by_role("button", name="Share", exact=True).click()
+        expect(dialog.get_by_role("button", name="Remove vasco")).to_be_visible()
+        visitor.check_accessibility()
+        page.keyboard.press("Escape")
+        expect(dialog).to_be_hidden()
+        viewer.get_by_role("button", name="Copy link").click()
+        expect(viewer.get_by_text("Link copied.")).to_be_visible()
+        bob.page.goto(page.evaluate("navigator.clipboard.readText()"))
+        expect(bob.page.get_by_role("heading", name="Final")).to_be_visible()
+
+        viewer.get_by_role("button", name="Versions").click()
+        viewer.get_by_role("link", name="7 B").last.click()
+        expect(viewer.get_by_role("heading", name="Draft")).to_be_visible()
+        self.check_page(visitor)
+        viewer.get_by_role("button", name="Restore").click()
+        expect(viewer.get_by_text("Version restored.")).to_be_visible()
+        expect(viewer.get_by_text("Earlier version")).to_be_hidden()
+        expect(viewer.get_by_role("heading", name="Draft")).to_be_visible()
+        page.keyboard.press("z")
+        expect(viewer.get_by_role("heading", name="Final")).to_be_visible()
+        page.go_back()
+        expect(page.get_by_role("link", name="plan.md").first).to_be_focused()
+
+    def test_quick_keys_lead_to_a_notebook_with_latency(self) -> None:
+        table = "<table><tr><th>n</th></tr><tr><td>42</td></tr></table><script>alert(1)</script>"
+        cells = notebook(
+            prose("# Growth\n- [x] measure\n- [ ] publish"),
+            code("plot()", printed("wide " * 80), result({"image/png": PNG, "text/plain": "Plot"})),
+            code("frame", result({"text/html": table})),
+        )
+        visitor = self.open_folder("vilma", {"1.txt": b"one", "2.txt": b"two", "3.ipynb": cells})
+        page = visitor.page
+        visitor.slow_down()
+        page.get_by_role("link", name="1.txt", exact=True).click()
+        page.keyboard.press("ArrowRight")
+        page.keyboard.press("ArrowRight")
+        expect(page.get_by_role("img", name="Plot")).to_have_js_property("naturalWidth", 300)
+        expect(page.get_by_role("cell", name="42", exact=True)).to_be_visible()
+        expect(page.get_by_role("checkbox", name="Done", checked=True)).to_have_count(1)
+        expect(page.get_by_role("checkbox", name="Done", checked=False)).to_have_count(1)
+        self.check_page(visitor)
+        page.keyboard.press("Escape")
+        expect(page.get_by_role("link", name="3.ipynb", exact=True)).to_be_focused()

@@ -1,0 +1,86 @@
+"""Earlier versions, notebooks and the buttons for sharing in the viewer."""
+
+from __future__ import annotations
+
+import re
+from html import unescape
+from io import BytesIO
+
+from PIL import Image
+
+from penncloud.services.previews.render_child import MAX_NOTEBOOK_BYTES, MAX_TEXT_BYTES
+from tests.services.previews.test_notebooks import code, notebook, prose, result
+from tests.services.previews.test_previews import image_file
+from tests.web.files.test_pages import HTML
+from tests.web.files.test_sharing import SharingCase
+
+
+def address(pattern: str, page: str) -> str:
+    found = re.search(pattern, page)
+    assert found is not None, pattern
+    return unescape(found[1])
+
+
+class ViewerVersionTests(SharingCase):
+    timeout = 120
+
+    async def replace(self, name: str, old: bytes, new: bytes) -> str:
+        """Store two contents of a file in `photos`. Return the address of the viewer for the old one."""
+        await self.client.put(name, old, self.photos)
+        version = (await self.client.entries(self.photos))[name]["version"]
+        await self.client.put(name, new, self.photos, replace=version)
+        page = await self.browser.get(f"/files/photos/{name}?preview=1", **HTML)
+        return address(r'href="([^"]+version=\d+)"', page.text)
+
+    async def test_an_earlier_text_is_shown_and_downloaded_but_not_edited(self) -> None:
+        url = await self.replace("a.md", b"# Draft", b"# Final")
+        page = (await self.browser.get(url, **HTML)).text
+        self.assertIn("<h1>Draft</h1>", page)
+        self.assertNotIn('aria-label="Edit"', page)
+        download = await self.browser.get(address(r'href="([^"]+)" download', page))
+        self.assertEqual(download.body, b"# Draft")
+        for number, status in (("1", 404), ("x", 400)):
+            answer = await self.browser.get(f"/files/photos/a.md?preview=1&version={number}")
+            self.assertEqual(answer.status, status)
+
+    async def test_earlier_pictures_and_pdf_files(self) -> None:
+        for name, kind in (("a.png", "PNG"), ("a.tiff", "TIFF")):
+            url = await self.replace(name, image_file((60, 40), kind), image_file((90, 90), kind))
+            page = (await self.browser.get(url, **HTML)).text
+            picture = await self.browser.get(address(r'<img src="(/file[^"]+)"', page))
+            self.assertEqual(Image.open(BytesIO(picture.body)).size, (60, 40))
+        page = (await self.browser.get(await self.replace("a.pdf", b"old", b"new"), **HTML)).text
+        self.assertEqual((await self.browser.get(address('data-pdf="([^"]+)"', page))).body, b"old")
+
+    async def test_a_reader_sees_versions_while_the_share_lasts(self) -> None:
+        url = await self.replace("a.md", b"# Draft", b"# Final")
+        await self.share("share", user="bob", role="view", hide_download="yes")
+        page = (await self.bob.get(url, **HTML)).text
+        self.assertIn("<h1>Draft</h1>", page)
+        self.assertNotRegex(page, ">Restore<| download ")
+        current = (await self.bob.get("/files/photos/a.md?preview=1", **HTML)).text
+        self.assertIn('data-viewer-copy="/f/ann/', current)
+        self.assertNotIn("data-viewer-share", current)
+        await self.share("unshare", user="bob")
+        self.assertNotIn("Draft", (await self.bob.get(url, **HTML)).text)
+
+    async def test_a_public_link_shows_only_the_current_content(self) -> None:
+        url = await self.replace("a.md", b"# Draft", b"# Final")
+        picture = await self.replace("a.tiff", image_file((60, 40), "TIFF"), b"new")
+        page = (await self.browser.get(picture, **HTML)).text
+        query = address(r'<img src="/files[^"?]+([^"]+)"', page)
+        link = await self.create_link()
+        page = (await self.visitor.get(f"{link}/a.md?preview=1&{url.rpartition('&')[2]}")).text
+        self.assertIn("<h1>Final</h1>", page)
+        self.assertNotRegex(page, "data-viewer-(version|copy|share)")
+        self.assertEqual((await self.visitor.get(f"{link}/a.tiff{query}")).status, 404)
+
+    async def test_notebooks_may_be_larger_than_other_texts(self) -> None:
+        large = notebook(code("", result({"image/png": "A" * MAX_TEXT_BYTES})), prose("# End"))
+        await self.client.put("large.ipynb", large)
+        page = (await self.browser.get("/files/large.ipynb?preview=1", **HTML)).text
+        self.assertIn("<h1>End</h1>", page)
+        self.assertNotIn("too long", page)
+        await self.client.put("huge.ipynb", large.ljust(MAX_NOTEBOOK_BYTES + 1))
+        page = (await self.browser.get("/files/huge.ipynb?preview=1", **HTML)).text
+        self.assertIn("This notebook is too large to be shown.", page)
