@@ -10,11 +10,13 @@ remove their own webhooks and unsent files, and change the topic of their channe
 
 from __future__ import annotations
 
-from typing import Generic, cast
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final, Generic, cast
 
 from attrs import evolve, field, frozen
 
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.concurrency import both, gather_limited
 from penncloud.services.base.records import ReadOnlyRow, Row
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, NotAllowed, Read
 from penncloud.services.chat.history import History
@@ -25,6 +27,7 @@ from penncloud.services.chat.model import (
     MEMBERS,
     REMOVALS,
     Channel,
+    Message,
     NoSuchChannel,
     channel_in,
     channel_row,
@@ -35,6 +38,8 @@ from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import group_version
 from penncloud.store.table import Table
+
+_CHANNELS_AT_ONCE: Final = 16
 
 
 @frozen
@@ -135,6 +140,22 @@ async def open_channel(table: Table, user: str, channel_id: str) -> Access[Read]
     if access is None:
         raise NoSuchChannel
     return access
+
+
+async def find_messages(
+    table: Table, user: str, places: Iterable[tuple[str, str]]
+) -> list[tuple[Access[Read], Message]]:
+    """Return the messages that exist and that a user may read. A place is two ids: channel and message."""
+
+    async def read(channel_id: str, ids: list[str]) -> list[tuple[Access[Read], Message]]:
+        access = await find_access(table, user, channel_id)
+        return [(access, each) for each in await access.history.get_many(ids)] if access else []
+
+    by_channel = defaultdict(list)
+    for channel_id, message_id in places:
+        by_channel[channel_id].append(message_id)
+    found = await gather_limited(_CHANNELS_AT_ONCE, (read(*each) for each in by_channel.items()))
+    return [each for some in found for each in some]
 
 
 def unchecked_access(

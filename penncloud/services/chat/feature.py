@@ -17,6 +17,7 @@ from penncloud.services.chat.channels.lists import LIST_ROWS, Lists
 from penncloud.services.chat.channels.membership import set_following
 from penncloud.services.chat.channels.notifications import ChatNotifications
 from penncloud.services.chat.channels.overview import Overview
+from penncloud.services.chat.channels.threads import THREAD_ROWS
 from penncloud.services.chat.channels.unread import UnreadCounts
 from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
 from penncloud.services.chat.group_channels import GroupChannels
@@ -29,9 +30,11 @@ from penncloud.services.chat.posting.attachments import (
     Attachments,
 )
 from penncloud.services.chat.posting.expiry import EXPIRY, expire
+from penncloud.services.chat.posting.forwarding import Forwarding
 from penncloud.services.chat.posting.messages import Messages
 from penncloud.services.chat.posting.notifier import NOTIFYING, Notifier
 from penncloud.services.chat.posting.typists import TYPING_ROWS, Typing, forget_typists
+from penncloud.services.chat.saved import REMINDING, SAVED_ROWS, SavedMessages
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
 from penncloud.services.chat.webhooks import Webhooks
@@ -49,6 +52,8 @@ class ChatFeature(Feature):
         IMPORTS_ROW,
         INDEX_ROWS,
         LIST_ROWS,
+        SAVED_ROWS,
+        THREAD_ROWS,
         TYPING_ROWS,
         UPLOAD_ROWS,
     )
@@ -60,10 +65,13 @@ class ChatFeature(Feature):
         super().__init__(common.table)
         self._environment = common.environment
         self.lists = Lists(common.table, common.notifications, common.environment.now)
+        self.threads = self.lists.threads
+        self.saved = SavedMessages(common)
         self.channels = Channels(common, self.lists)
         self.attachments = Attachments(common)
         self._notifier = Notifier(common, self.channels, self.lists)
         self.messages = Messages(common, self.channels, self._notifier, self.attachments)
+        self.forwarding = Forwarding(common.people, self.messages, self.attachments)
         self.webhooks = Webhooks(common, self.channels, self.lists, self.messages)
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
@@ -84,6 +92,7 @@ class ChatFeature(Feature):
             CHANNEL_DELETION: self.deletion.delete_data,
             COLLECTION: self.attachments.collect,
             NOTIFYING: self._notifier.handle_marks,
+            REMINDING: self.saved.remind,
             INDEXING: self._indexer.run,
             EXPIRY: partial(expire, self._table, self._environment),
         }
@@ -120,6 +129,8 @@ class ChatFeature(Feature):
         created = self.webhooks.created_by(owner)
         if webhooks := [{"channel": x.name, "webhook": each} async for x, each in created]:
             yield json_file("webhooks.json", webhooks)
+        if saved := await self.saved.of(owner):
+            yield json_file("saved.json", [each.exported() for each in saved])
         async for file in self.attachments.export(owner):
             yield file
 

@@ -7,6 +7,9 @@ digits. An imported message has the id `ANCHOR.TIME`: that of the last message w
 (`NO_ID` if there is none), and 14 hexadecimal digits. The id of a reply is `ROOT-OWN`, where ROOT is the id
 of the thread's first message, and OWN has one of the two forms.
 
+A reply that is also sent to the channel has a *copy* there, which the same mutation appends. So the id of
+the copy is OWN. Servers of version 0.4 take it for an ordinary message.
+
 Servers of version 0.3 read and append the cells `m/` of `general`, and ignore unknown fields.
 """
 
@@ -141,11 +144,20 @@ class Message(
     replies: int = 0
     repliers: tuple[str, ...] = ()  # the latest one last
     last_reply: float = 0.0  # Unix seconds
+    has_copy: bool = False  # of a reply: it was also sent to the channel
+    copied_from: str = ""  # of a copy: ROOT
 
     @property
     def thread(self) -> str:
         """The id of the message to which this is a reply, or ""."""
         return self.id.rpartition("-")[0]
+
+    @property
+    def twin(self) -> str:
+        """The id of a reply's copy, or of a copy's reply, or ""."""
+        if self.copied_from:
+            return f"{self.copied_from}-{self.id}"
+        return self.id.rpartition("-")[2] if self.has_copy else ""
 
     @property
     def is_gone(self) -> bool:

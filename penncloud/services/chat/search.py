@@ -91,7 +91,7 @@ class _Wanted:
     def matches(self, message: Message) -> bool:
         names = author_names(message)
         return (
-            not message.is_deleted
+            not (message.is_deleted or message.copied_from)
             and (not self.authors or not names.isdisjoint(self.authors))
             and names.isdisjoint(self.other_authors)
             and self.query.is_in(searched_text(message))

@@ -11,7 +11,9 @@ from penncloud.web.chat import (
     _composing,
     _live,
     _posting,
+    _previews,
     _timeline,
+    _views,
     _webhooks,
 )
 from penncloud.web.core.application import Application
@@ -28,6 +30,8 @@ def mount(app: Application, context: WebContext) -> None:
     _composing.mount(app, context)
     _channels.mount(app, context)
     _posting.mount(app, context)
+    _previews.mount(app, context)
+    _views.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)
     _webhooks.mount(app, context)

@@ -51,7 +51,7 @@ class ChatMessage(msgspec.Struct):
 
     A webhook, or an imported person without an account, is `shown_as` a name. The `author` is then
     "NAME (bot)" or "NAME (imported)", which is no username. A `deleted` message is listed as long as it has
-    replies.
+    replies. A reply that was also sent to the channel has a copy there, which has its id in `copy_of`.
     """
 
     id: str
@@ -68,17 +68,20 @@ class ChatMessage(msgspec.Struct):
     deleted: bool
     url: str
     attachments: list[ChatAttachment]
+    copy_of: str | None
 
 
 class NewChatMessage(Body, frozen=True):
     """`thread` is the id of the message to which this is a reply.
 
     `attachments` are the ids of uploaded files. With one, the text can be empty.
+    With `also_to_channel`, a reply also gets a copy in the channel.
     """
 
     text: _Text = ""
     thread: _Id | None = None
     attachments: list[_Id] = []
+    also_to_channel: bool = False
 
 
 class ChatMessageChange(Body, frozen=True):
@@ -123,6 +126,7 @@ def _public(channel: Channel, message: model.Message) -> ChatMessage:
         message.is_deleted,
         channel.url(message.id),
         [public_attachment(each) for each in message.attachments],
+        message.twin if message.copied_from else None,
     )
 
 
@@ -166,7 +170,12 @@ async def post_chat_message(
     client_id = hashlib.sha256(key).hexdigest()[:32]
     messages = call.cloud.chat.messages
     posted = await messages.post(
-        access, body.text, client_id, thread=body.thread or "", attachments=body.attachments
+        access,
+        body.text,
+        client_id,
+        thread=body.thread or "",
+        attachments=body.attachments,
+        also_to_channel=body.also_to_channel,
     )
     return _public(access.channel, posted)
 

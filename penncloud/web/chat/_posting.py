@@ -7,7 +7,9 @@ import msgspec
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
+from penncloud.services.chat.posting.attachments import NoSuchAttachment
 from penncloud.services.chat.posting.flood import TooManyMessages
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.web.chat._frame import channel_page, channel_values
 from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import rendered_for_author
@@ -21,6 +23,7 @@ class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
     text: str
     thread: str = ""
     attachments: list[str] = []
+    also_to_channel: bool = False
 
 
 class _Edit(msgspec.Struct, forbid_unknown_fields=True):
@@ -32,6 +35,12 @@ class _Reaction(msgspec.Struct, forbid_unknown_fields=True):
     on: bool
 
 
+class _Forward(msgspec.Struct, forbid_unknown_fields=True):
+    id: str
+    to: str  # the id of a channel, or `@` and a username
+    note: str = ""
+
+
 class _Pin(msgspec.Struct, forbid_unknown_fields=True):
     on: bool
 
@@ -41,7 +50,13 @@ async def post_form(context: WebContext, request: WebRequest, access: Access[Rea
     chat, form = context.cloud.chat, request.form()
     new = _NewMessage(form.text("id"), form.text("text", ""), form.text("thread", ""))
     try:
-        message = await chat.messages.post(access, new.text, new.id, thread=new.thread)
+        message = await chat.messages.post(
+            access,
+            new.text,
+            new.id,
+            thread=new.thread,
+            also_to_channel="also_to_channel" in form.fields,
+        )
     except (BadMessage, NoSuchMessage) as error:
         problem, status = str(error), 422
     except TooManyMessages as error:
@@ -61,7 +76,12 @@ class _Posting(ChatPages):
             return await post_form(self._context, request, access)
         new = request.json(_NewMessage)
         message = await self._cloud.chat.messages.post(
-            access, new.text, new.id, thread=new.thread, attachments=new.attachments
+            access,
+            new.text,
+            new.id,
+            thread=new.thread,
+            attachments=new.attachments,
+            also_to_channel=new.also_to_channel,
         )
         author = request.login.person
         html = await rendered_for_author(self._context, access.channel, message, author)
@@ -92,6 +112,18 @@ class _Posting(ChatPages):
         await self._cloud.chat.messages.pin(access, message_id, is_on=request.json(_Pin).on)
         return json_response(request, {})
 
+    async def forward(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        chat, new = self._cloud.chat, request.json(_Forward)
+        source = await self._open(request, name)
+        if new.to.startswith("@"):
+            target = await chat.channels.direct(source.user, [new.to[1:]])
+        else:
+            target = await self._open(request, new.to)
+        message = await chat.forwarding.forward(source, message_id, target, new.note, new.id)
+        if not (await chat.lists.get(target)).unread:
+            await chat.lists.mark_read(target, message.id)
+        return json_response(request, {"url": target.channel.url(message.id)})
+
 
 def mount(app: Application, context: WebContext) -> None:
     pages = _Posting(context)
@@ -102,3 +134,5 @@ def mount(app: Application, context: WebContext) -> None:
     app.route(f"{message}/delete", methods=["POST"], errors=ERRORS)(pages.delete)
     app.route(f"{message}/reactions", methods=["POST"], errors=ERRORS)(pages.react)
     app.route(f"{message}/pin", methods=["POST"], errors=ERRORS)(pages.pin)
+    refusals = {**ERRORS, NoSuchAccount: 404, NoSuchAttachment: 404}
+    app.route(f"{message}/forward", methods=["POST"], errors=refusals)(pages.forward)

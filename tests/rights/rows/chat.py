@@ -1,6 +1,7 @@
 """Chat, after docs/using/chat.md, chat-messages.md, bots.md and docs/running/channels.md."""
 
 import json
+from datetime import UTC, datetime
 
 from tests.rights.table import (
     ADMIN,
@@ -83,11 +84,14 @@ def _add_messages(world, thing):
     message = write("colleague", attachments=[file])
     world.define(thing, file=file, message=message, my_message=message)
     world.make(thing, f"PUT {API}/pins/$message")
+    due = datetime.fromtimestamp(world.servers.cloud.environment.now() + 300, UTC)
+    reminder = f"channel=$channel&message=$message&later=typed&later_at={due:%Y-%m-%dT%H:%M:%SZ}"
     for user in sorted(thing.rights[BELONG]):
         world.define(thing, user, my_message=write(user, "Mine", thread=message))
         world.send(user, f"PUT {API}/messages/$message/reactions/👍", thing)
         world.send(user, 'PATCH /api/v1/chat/memberships/$channel {"level": "all"}', thing)
-    write("colleague", thread=message)
+        world.send(user, f"POST /chat/saved {reminder}", thing)
+    world.define(thing, reply=write("colleague", thread=message))
     write("colleague", "@channel $secret")
     world.define(thing, latest=write("colleague"))
 
@@ -114,6 +118,11 @@ MESSAGES = [
     hears("channel:$channel", READ, WRITE),
     hears("typing:$channel", READ, f"POST {PAGE}/typing"),
     finds("message"),
+    does("POST /chat/threads/read channel=$channel&message=$reply", READ),
+    does("POST /chat/saved channel=$channel&message=$latest(|&later=hour)", READ),
+    does("POST /chat/saved/remove channel=$channel&message=$message", USERS),
+    sees(f'POST /chat/previews {{"links": ["{PAGE}?m=$message"]}}', READ),
+    does(f'POST {PAGE}/messages/$message/forward {{"id": "{"a" * 32}", "to": "@$me"}}', READ),
 ]
 MESSAGES_API = [
     sees(f"GET {API}/(messages|messages/$message|pins|attachments/$file)", READ),
@@ -165,7 +174,9 @@ FIXED_MEMBERSHIP = [
     changes(f"(PUT {API}/members/newcomer|DELETE {API}/members/colleague)", NOBODY),
     changes(f'PATCH {API} {{"private": false}}', NOBODY),
 ]
-NOTIFICATIONS = [is_notified("(mention|reply|channel)", READ)]
+NOTIFICATIONS = [is_notified("(mention|reply|channel|saved_message)", READ)]
+# Those who have left a public channel can still read it, so it stays in their views.
+VIEWS = [sees("GET /chat/(threads|saved)", READ)]
 CONVERSATION = [
     does(f"POST {PAGE}/close", EDIT),
     is_notified("direct", READ),
@@ -183,6 +194,7 @@ OPEN_TO_USERS = [
 
 SECTIONS = [
     Section("notifications", (PRIVATE, GROUP), "chat", NOTIFICATIONS),
+    Section("views", (PRIVATE, GROUP, DIRECT), "chat", VIEWS),
     Section("list", [DIRECT], "chat", CONVERSATION),
     Section("pages", (PRIVATE, PUBLIC, GROUP, DIRECT), "chat", MESSAGES),
     Section("api", (PRIVATE, PUBLIC, GROUP, DIRECT), "chat", MESSAGES_API),

@@ -47,6 +47,13 @@ class MessageTests(ApiCase):
             await self.ada.call("POST", f"{GENERAL}/messages", {"text": key}, idempotency_key=key)
         self.assertEqual(await self.pages(""), ["12"])
 
+    async def test_a_reply_is_also_sent_to_the_channel(self):
+        root = await self.post("Question")
+        reply = await self.post("Answer", thread=root["id"], also_to_channel=True)
+        self.assertEqual(await self.pages(f"thread={root['id']}"), ["Answer"])
+        _, copy = (await self.ada.call("GET", f"{GENERAL}/messages"))["messages"]
+        self.assertEqual((copy["text"], copy["copy_of"]), ("Answer", reply["id"]))
+
     async def test_replies_are_in_their_thread(self):
         root = await self.post("Question")
         reply = await self.post("Answer", thread=root["id"])

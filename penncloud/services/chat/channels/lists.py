@@ -26,6 +26,7 @@ from penncloud.services.base.records import MARK, WHOLE_ROW, Row, RowCache, RowK
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.membership import end_webhooks, set_following
+from penncloud.services.chat.channels.threads import Threads
 from penncloud.services.chat.model import (
     COUNT,
     GENERAL_ID,
@@ -109,6 +110,7 @@ class Lists:
     ) -> None:
         self._table = table
         self._notifications = notifications
+        self.threads = Threads(table, now)
         self._accesses: RowCache[tuple[str, str], Access[Read] | None] = RowCache(
             table, _CACHED_BYTES, now
         )
@@ -232,9 +234,10 @@ class Lists:
     async def mark_read(self, access: Access[Read], up_to: str = "") -> Listed:
         """Move the position forward to a message, by default the newest. Raises NoSuchMessage.
 
-        Threads have no position: a reply only clears the notifications of its thread up to it.
+        A reply moves the position in its thread instead.
         """
         if "-" in up_to and is_message_id(up_to):
+            await self.threads.mark_read(access.user, access.channel.id, up_to)
             await self._clear_notifications(access, up_to)
             return await self.get(access)
         if not up_to:

@@ -2,6 +2,7 @@
 
 The key of a notification is `notification_prefix` and the id of the message. `notifier` adds them.
 That about being added to a channel has an empty id, so reading up to any message clears it.
+That of a reminder begins with `reminder_key`, so reading does not clear it.
 """
 
 from __future__ import annotations
@@ -33,6 +34,8 @@ MENTION: Final = Kind("mention", "Mentions")
 DIRECT: Final = Kind("direct", "Direct messages")
 REPLY: Final = Kind("reply", "Replies in your threads")
 ALL_MESSAGES: Final = Kind("channel", "Channels that notify of all messages", is_mailed=False)
+REMINDER: Final = Kind("saved_message", "Reminders of saved messages", is_mailed=False)
+_REMINDERS: Final = "chat/reminder/"
 # Ends the key for a mention that an edit has added. It is new even if the message has been read.
 EDITED: Final = "/edited"
 ADDED: Final = "/added/"
@@ -44,11 +47,15 @@ def excerpt(message: Message) -> str:
     return plain_text(message.text) or ", ".join(each.name for each in message.attachments)
 
 
+def reminder_key(channel_id: str, message_id: str) -> str:
+    return f"{_REMINDERS}{channel_id}/{message_id}"
+
+
 class ChatNotifications(Source):
     """Reads the user's positions, and those channels with notifications that have changed."""
 
     name = "chat"
-    kinds = (MENTION, DIRECT, REPLY, ALL_MESSAGES)
+    kinds = (MENTION, DIRECT, REPLY, ALL_MESSAGES, REMINDER)
 
     def __init__(self, table: Table, lists: Lists, now: Callable[[], float]) -> None:
         self._table = table
@@ -64,7 +71,7 @@ class ChatNotifications(Source):
             return Current([], 0)
         by_channel = defaultdict(list)
         for each in stored:
-            by_channel[each.key.split("/")[1]].append(each)
+            by_channel[_place(each)[0]].append(each)
         keys = [(user, channel, *map(_message_id, some)) for channel, some in by_channel.items()]
         entries, found = await both(
             self._lists.entries_for(user, list(by_channel)),
@@ -84,8 +91,13 @@ class ChatNotifications(Source):
         return {x.id: x for x in await access.history.get_many(ids) if not x.is_deleted}
 
 
+def _place(notification: Notification) -> list[str]:
+    """Return the ids of the channel and of the message."""
+    return notification.key.replace(_REMINDERS, "chat/", 1).split("/")[1:3]
+
+
 def _message_id(notification: Notification) -> str:
-    return notification.key.split("/")[2]
+    return _place(notification)[1]
 
 
 def _still_new(
@@ -98,8 +110,9 @@ def _still_new(
                 yield notification
             continue
         # A user who has the channel open can read a message before its notification is added.
-        is_read = not message.thread and message.id <= entry.read_id
-        if is_read and not notification.key.endswith(EDITED):
+        id_in_channel = message.twin if message.thread else message.id
+        is_read = "" < id_in_channel <= entry.read_id
+        if is_read and not notification.key.endswith(EDITED) and notification.kind != REMINDER.name:
             continue
         if message.edited:
             yield shortened(replace(notification, text=excerpt(message)))

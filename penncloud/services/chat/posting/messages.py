@@ -27,6 +27,7 @@ from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import (
     CHANGES,
     COUNT,
+    MESSAGES,
     PIN_COUNT,
     PINS,
     SENT,
@@ -101,13 +102,16 @@ class Messages:
         thread: str = "",
         shown_as: str = "",
         attachments: Sequence[str] = (),
+        also_to_channel: bool = False,
+        quote: str = "",
     ) -> Message:
         """Append a message, or a reply to `thread`, and return it. If it was appended before, return that.
 
         `client_id` identifies the message among those of the author: 8 to 64 letters, digits and hyphens.
-        `attachments` are the ids of the author's unsent files. Raises BadMessage, NoSuchMessage.
+        `attachments` are the ids of the author's unsent files. `also_to_channel` gives a reply a copy there.
+        `quote` follows the text as far as it fits, and mentions nobody. Raises BadMessage, NoSuchMessage.
         """
-        text = _checked_text(text, may_be_empty=bool(attachments))
+        text = _checked_text(text, may_be_empty=bool(attachments or quote))
         if not _CLIENT_ID.fullmatch(client_id):
             raise BadMessage("The message has no valid id.")
         # A webhook has its own limit.
@@ -115,12 +119,13 @@ class Messages:
         names = await resolve_names(self._table, access.user, text)
         message = Message(
             access.user,
-            text,
+            _with_quote(text, quote) if quote else text,
             self._environment.now(),
             client_id,
             shown_as=shown_as,
             mentions=names.mentions,
             channels=names.channels,
+            has_copy=also_to_channel and bool(thread),
         )
         # A reply to a reply belongs to the same thread.
         return await self._append(editor, message, thread.partition("-")[0], attachments)
@@ -155,6 +160,9 @@ class Messages:
                 operations += [unchanged, put_message(root), CHANGES.append(f"{thread}-")]
             else:
                 operations.append(COUNT.add(1))
+            if message.has_copy:
+                copy = replace(message, client_id="", has_copy=False, copied_from=thread)
+                operations += [MESSAGES.append(copy), COUNT.add(1)]
             mark = mark_of_post(access.channel, message, thread)
             version = await self._commit(access, operations, mark)
         except (BadMessage, Conflict):
@@ -191,7 +199,12 @@ class Messages:
     async def edit(self, access: Access[Read], message_id: str, text: str) -> Message:
         """Replace the text of an own message. Raises BadMessage, NoSuchMessage, NotAllowed."""
         editor = await self._begin(access)
-        return await self._edit(editor, message_id, text)
+        edited = await self._edit(editor, message_id, text)
+        # A mutation has only one entry in the change log, so the twin needs its own.
+        if edited.twin:
+            with suppress(NoSuchMessage):
+                await self._edit(editor, edited.twin, text)
+        return edited
 
     @retry_on_conflict
     async def _edit(self, access: Access[Edit], message_id: str, text: str) -> Message:
@@ -212,15 +225,22 @@ class Messages:
         mark = mark_of_change(access.channel, message, edited)
         return await self._store(access, edited, [unchanged], mark)
 
-    @retry_on_conflict
     async def delete(self, access: Access[Read], message_id: str) -> None:
         """Delete an own message, or any as a manager. Its replies stay. Raises NoSuchMessage, NotAllowed."""
+        await self._delete(access, message_id, with_twin=True)
+
+    @retry_on_conflict
+    async def _delete(self, access: Access[Read], message_id: str, *, with_twin: bool) -> None:
         channel, editor = access.channel, await access.require(Edit)
         message, unchanged = await self._read(access, message_id)
         is_audited = False
         if message.author != access.user:
             manager = await access.require(Manage, "You can only delete your own messages.")
-            is_audited = manager.is_audited()
+            is_audited = with_twin and manager.is_audited()
+        # The twin is first, so that a request that is repeated after a crash still finds its message.
+        if with_twin and message.twin:
+            with suppress(NoSuchMessage):
+                await self._delete(access, message.twin, with_twin=False)
         operations = [unchanged, *await self._attachments.deleting(channel.id, message.attachments)]
         if message.pinned_by:
             operations += _pin_operations(message_id, is_pinned=False)
@@ -335,6 +355,13 @@ def _checked_text(typed: str, *, may_be_empty: bool) -> str:
     if len(text) > MAX_CHARACTERS:
         raise BadMessage(f"Messages can have at most {MAX_CHARACTERS} characters.")
     return text
+
+
+def _with_quote(text: str, quote: str) -> str:
+    whole = clean_text(f"{text}\n\n{quote}")
+    if len(text) > MAX_CHARACTERS // 2 and len(whole) > MAX_CHARACTERS:
+        raise BadMessage("Your note leaves too little room for the message. Shorten it.")
+    return whole if len(whole) <= MAX_CHARACTERS else whole[: MAX_CHARACTERS - 1] + "…"
 
 
 def _with_reply(root: Message, reply: Message) -> Message:

@@ -33,6 +33,7 @@ from penncloud.services.chat.channels.notifications import (
     REPLY,
     excerpt,
 )
+from penncloud.services.chat.channels.threads import Position
 from penncloud.services.chat.model import (
     CHANNEL_ROWS,
     Channel,
@@ -82,6 +83,8 @@ def mark_of_post(channel: Channel, message: Message, thread: str) -> Mark | None
 
 
 def mark_of_change(channel: Channel, old: Message, new: Message) -> Mark | None:
+    if old.copied_from:  # The notifications are about its reply.
+        return None
     if new.is_deleted:
         is_needed = mark_of_post(channel, old, old.thread) is not None
     else:
@@ -143,6 +146,8 @@ class Notifier:
             withdrawn = before - now - set(await self._others(channel, mark.thread, root))
         else:
             added = await self._others(channel, mark.thread, root) | dict.fromkeys(now, MENTION)
+            if message.has_copy:
+                added = await self._others(channel, "", None) | added
             withdrawn = set()
         if not is_job and len(added) + len(withdrawn) > MAX_AT_ONCE:
             await self._common.jobs.schedule(NOTIFYING, channel.id)
@@ -162,6 +167,8 @@ class Notifier:
                 title = _title(added[user], channel, name)
                 notification = Notification(key, added[user].name, title, text, url, author)
                 await pool.start(self._notify, user, channel, message, notification)
+        if message is not None and mark.thread and not (mark.changed or message.shown_as):
+            await pool.start(self._follow_own, channel, message)
         await pool.finish()
         await channel_row(self._table, channel.id).delete(MARKS[version])
 
@@ -185,13 +192,28 @@ class Notifier:
         participants = (root.author, *root.repliers) if root else ()
         return dict.fromkeys(channel.people, DIRECT) | dict.fromkeys(participants, REPLY)
 
+    async def _follow_own(self, channel: Channel, reply: Message) -> None:
+        if is_valid_name(reply.author):
+            await self._lists.threads.follow(
+                reply.author, channel.id, Position(reply.id, reply.sent)
+            )
+            await self._lists.threads.mark_read(reply.author, channel.id, reply.id)
+
     async def _notify(
         self, user: str, channel: Channel, message: Message, notification: Notification
     ) -> None:
+        if message.thread and notification.kind != ALL_MESSAGES.name:
+            await self._lists.threads.follow(user, channel.id, Position(_id_before(message)))
         level = await self._lists.level_for_message(user, channel, message.id)
         is_personal = notification.kind in (MENTION.name, REPLY.name)
         if level == "all" or (level == "mentions" and is_personal):
             await self._common.notifications.add(user, notification)
+
+
+def _id_before(reply: Message) -> str:
+    """Return a position after which a reply is the first."""
+    own = reply.id.rpartition("-")[2]
+    return posted_id(int(own[:16], 16) - ("." not in own), reply.thread)
 
 
 def _title(kind: Kind, channel: Channel, name: str) -> str:

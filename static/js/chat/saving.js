@@ -1,0 +1,67 @@
+// The actions "Save for later" and "Remind me" of a message.
+
+import { postForm } from "../http.js";
+import { act, showNotice } from "../notice.js";
+import { showTime } from "../times.js";
+
+const dialog = document.getElementById("remind");
+const form = dialog.querySelector("[data-choices]");
+const problem = dialog.querySelector('[role="alert"]');
+let chosen = null; // the arguments of `remind`
+
+const send = (url, fields) => postForm(url, new URLSearchParams(fields));
+const remove = (channel, message) => send("/chat/saved/remove", { channel, message });
+
+/** Save a message. `time` has the fields of the macro `later_choices`. Throws RequestFailed. */
+export const save = (channel, message, time = {}) => send("/chat/saved", { channel, message, ...time });
+
+/** Ask for the time of a reminder. `onSet()` is called when it is stored. */
+export function remind(channel, message, onSet = () => {}) {
+  chosen = { channel, message, onSet };
+  form.reset();
+  problem.hidden = true;
+  dialog.showModal();
+}
+
+form.addEventListener("submit", async (event) => {
+  event.preventDefault();
+  const { channel, message, onSet } = chosen;
+  const time = Object.fromEntries(new FormData(form, event.submitter));
+  // The dialog stays for a typed time, which can be refused.
+  if (time.later !== "typed") {
+    dialog.close();
+  }
+  try {
+    const answer = await save(channel, message, time);
+    const text = document.createElement("time");
+    text.dataset.style = "event";
+    showTime(text, new Date(answer.remind_at * 1000));
+    if (chosen.message === message) {
+      dialog.close();
+    }
+    const undo = () => remove(channel, message).catch((error) => showNotice(error.message));
+    showNotice(`You will be reminded on ${text.textContent}.`, answer.is_new ? undo : undefined);
+    onSet();
+  } catch (error) {
+    problem.textContent = error.message;
+    problem.hidden = false;
+    if (!dialog.open) {
+      showNotice(`The reminder was not set. ${error.message}`);
+    }
+  }
+});
+
+document.addEventListener("chat-action", ({ detail: { action, message, channel } }) => {
+  const { id } = message.dataset;
+  if (action === "remind") {
+    remind(channel, id);
+  } else if (action === "save") {
+    act({
+      apply: () => {},
+      revert: () => {},
+      send: () => save(channel, id),
+      text: "Saved for later",
+      undo: (answer) => answer.is_new && remove(channel, id),
+    });
+  }
+});
