@@ -16,6 +16,7 @@ from penncloud.services.calendars.ical.components import (
     Property,
     text_property,
 )
+from penncloud.services.calendars.ical.links import Attachment, write_attachments, write_meeting
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, duration_text, parse_duration
@@ -66,6 +67,8 @@ class EventFields(msgspec.Struct, frozen=True):
     alarms: Sequence[Alarm] | UnsetType = UNSET
     is_private: bool | UnsetType = UNSET
     is_busy: bool | UnsetType = UNSET
+    attachments: Sequence[Attachment] | UnsetType = UNSET
+    meeting_url: str | UnsetType = UNSET
 
 
 def written_address(person: Property) -> str:
@@ -147,7 +150,11 @@ def write_details(
     if fields.attendees is not UNSET:
         _write_attendees(event, fields.attendees, attendees_of(shown), organizer)
     if fields.alarms is not UNSET and set(fields.alarms) != set(alarms_of(shown)):
-        _write_alarms(event, fields.alarms, user_address)
+        write_alarms(event, fields.alarms, user_address)
+    if fields.attachments is not UNSET:
+        write_attachments(event, fields.attachments, shown)
+    if fields.meeting_url is not UNSET:
+        write_meeting(event, fields.meeting_url, shown)
 
 
 def _write_attendees(
@@ -208,7 +215,7 @@ def _alarm(component: Component) -> Alarm | None:
     return None if seconds else Alarm(minutes, "EMAIL" if action == "EMAIL" else "DISPLAY")
 
 
-def _write_alarms(event: Component, alarms: Sequence[Alarm], user_address: str) -> None:
+def write_alarms(event: Component, alarms: Sequence[Alarm], user_address: str) -> None:
     if len(set(alarms)) > MAX_ALARMS:
         raise BadEvent(f"an event can have at most {MAX_ALARMS} reminders")
     present = alarms_of(event)

@@ -1,0 +1,106 @@
+"""The attachments of an event (RFC 5545, 3.8.1.1), and its meeting room (RFC 7986, 5.11)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+
+from penncloud.services.calendars.ical.components import Component, Property
+from penncloud.services.collections.collections import BadObject
+
+MAX_ATTACHMENTS: Final = 25
+_WEB_ADDRESS: Final = re.compile(r"https?://[^\s/?#\\]+(?:[/?#]\S*)?", re.IGNORECASE)
+# The parameter of RFC 8607, and those of Apple, Outlook and KDE.
+_NAMES: Final = ("FILENAME", "X-APPLE-FILENAME", "X-FILENAME", "X-LABEL")
+_MEETINGS: Final = ("CONFERENCE", "X-GOOGLE-CONFERENCE", "X-MICROSOFT-SKYPETEAMSMEETINGURL")
+_MEETING_LINE: Final = "Video call: "
+
+
+class Attachment(msgspec.Struct, frozen=True):
+    """`url` is "" unless it is a web address. An app can also embed a file, or name one on its disk."""
+
+    url: str
+    name: str = ""
+    type: str = ""
+
+
+def attachments_of(event: Component) -> list[Attachment]:
+    return [_attachment(line) for line in event.all("ATTACH") if line.value]
+
+
+def write_attachments(event: Component, wanted: Sequence[Attachment], shown: Component) -> None:
+    """Add and remove web addresses as far as they differ from those of `shown`. Raises BadObject."""
+    before, after = {x.url for x in attachments_of(shown)} - {""}, {x.url: x for x in wanted}
+    if len(after) > max(MAX_ATTACHMENTS, len(before)):
+        raise BadObject(f"an event can have at most {MAX_ATTACHMENTS} attachments")
+    removed, present = before - after.keys(), before | {x.url for x in attachments_of(event)}
+    event.properties = [
+        x for x in event.properties if x.name != "ATTACH" or _web_address(x) not in removed
+    ]
+    event.properties += [
+        Property("ATTACH", _checked(url)).with_parameters(fmttype=each.type, filename=each.name)
+        for url, each in after.items()
+        if url not in present
+    ]
+
+
+def meeting_of(event: Component) -> str:
+    """Return the web address of the meeting room, or ""."""
+    lines = (line for line in event.properties if line.name in _MEETINGS)
+    return next(filter(None, map(_web_address, lines)), "")
+
+
+def write_meeting(event: Component, url: str, shown: Component) -> None:
+    """Replace the room of `shown`. Other ways to join, such as phone numbers, stay. Raises BadObject."""
+    if url == meeting_of(shown):
+        return
+    if old := meeting_of(event):
+        event.properties = [
+            x for x in event.properties if x.name not in _MEETINGS or _web_address(x) != old
+        ]
+    if url:
+        event.properties.append(
+            Property("CONFERENCE", _checked(url), ";VALUE=URI;FEATURE=AUDIO,VIDEO")
+        )
+
+
+def with_meeting(place: str, description: str, url: str) -> tuple[str, str]:
+    """Return the place and the description with the room in one of them. Few apps show CONFERENCE."""
+    if url in place or url in description:
+        return place, description
+    return (
+        (place, f"{description}\n\n{_MEETING_LINE}{url}".strip()) if place else (url, description)
+    )
+
+
+def without_meeting(place: str, description: str, url: str) -> tuple[str, str]:
+    """Return the texts as they were before `with_meeting`."""
+    if not url:
+        return place, description
+    return "" if place == url else place, description.removesuffix(_MEETING_LINE + url).strip()
+
+
+def _attachment(line: Property) -> Attachment:
+    name = next(filter(None, map(line.parameter, _NAMES)), "")
+    if not name and not line.parameter("ENCODING"):
+        name = unquote(line.value[:1000].partition("?")[0].rstrip("/").rpartition("/")[2])
+    return Attachment(_web_address(line), name[:255] or "Attachment", line.parameter("FMTTYPE"))
+
+
+def _web_address(line: Property) -> str:
+    # Some apps escape the commas of an address like those of a text.
+    return url if _is_web_address(url := line.text.strip()) else ""
+
+
+def _is_web_address(text: str) -> bool:
+    return bool(_WEB_ADDRESS.fullmatch(text)) and text.isprintable()
+
+
+def _checked(url: str) -> str:
+    if not _is_web_address(url):
+        raise BadObject(f"“{url[:100]}” is not an address that begins with https:// or http://")
+    return url
