@@ -2,6 +2,7 @@
 
 const DAY_MS = 24 * 3600 * 1000;
 const YEAR_S = 365 * 24 * 3600;
+const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d(T[\d:]+)?$/;
 
 const browserZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
@@ -69,11 +70,21 @@ export function showTime(element, date) {
   element.title = full.format(date);
 }
 
+/** Show a day, or a time without a zone, which is the same on every clock. */
+function showClock(element) {
+  const date = new Date(`${element.dateTime.slice(0, 10)}T${element.dateTime.slice(11) || "00:00"}Z`);
+  const inUtc = (options) => new Intl.DateTimeFormat(undefined, { timeZone: "UTC", ...options }).format(date);
+  const isThisYear = inUtc({ year: "numeric" }) === yearOnly.format(new Date());
+  element.textContent = inUtc(isThisYear ? { day: "numeric", month: "short" } : { dateStyle: "medium" });
+}
+
 /** Show all <time datetime> elements in `root` in local time. */
 export function localizeTimes(root = document) {
-  for (const element of root.querySelectorAll("time[datetime]")) {
+  for (const element of root.querySelectorAll("time[datetime]:not(.ec *)")) {
     const date = new Date(element.dateTime);
-    if (!Number.isNaN(date.getTime())) {
+    if (WITHOUT_ZONE.test(element.dateTime)) {
+      showClock(element);
+    } else if (!Number.isNaN(date.getTime())) {
       showTime(element, date);
     }
   }

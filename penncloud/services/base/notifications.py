@@ -10,6 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime, tzinfo
 from functools import cached_property, partial
 from typing import ClassVar, Final, Literal
 
@@ -20,6 +21,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
+from penncloud.services.formats.times import period_text
 from penncloud.store.table import (
     Table,
 )
@@ -62,6 +64,14 @@ class Kind:
     is_mailed: bool = True
 
 
+class Period(msgspec.Struct, frozen=True, array_like=True):
+    """A time in the text of a notification. `written` is the part of the text that names it."""
+
+    start_s: int
+    end_s: int
+    written: str
+
+
 class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
     """Something new. Its texts are plain.
 
@@ -70,6 +80,7 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
     url: the path of the page that shows the thing.
     actor: the user who has caused it, if any.
     time: Unix seconds; `Notifications.add` sets it.
+    period: lets pages show a time in the zone of the browser, which is not known when the text is written.
     """
 
     key: str
@@ -79,6 +90,15 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
     url: str
     actor: str = ""
     time: float = 0.0
+    period: Period | None = None
+
+    def text_in(self, zone: tzinfo) -> str:
+        if self.period is None:
+            return self.text
+        start, end = (
+            datetime.fromtimestamp(x, zone) for x in (self.period.start_s, self.period.end_s)
+        )
+        return self.text.replace(self.period.written, period_text(start, end), 1)
 
     @property
     def source(self) -> str:

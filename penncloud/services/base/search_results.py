@@ -29,6 +29,7 @@ class Result:
     """Something that was found. All texts are plain; pages mark the words of the search in them.
 
     place: where it is, such as a folder or a channel. time: in Unix seconds.
+    clock: the day or time in ISO 8601, if it is the same in every zone. Pages show it instead of `time`.
     """
 
     kind: str
@@ -37,6 +38,7 @@ class Result:
     snippet: str = ""
     place: str = ""
     time: float | None = None
+    clock: str = ""
 
 
 @frozen

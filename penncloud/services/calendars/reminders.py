@@ -44,6 +44,7 @@ from penncloud.services.calendars.reader_reminders import (
     choices_of,
     key_of,
 )
+from penncloud.services.calendars.scheduling.texts import period_of
 from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView, Item, event_url
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
@@ -231,7 +232,9 @@ class Reminders:
         title = " ".join(occurrence.component.text("SUMMARY").split())[:200] or "(no title)"
         when, place = _when(occurrence, zone), occurrence.component.text("LOCATION")
         url = event_url(view, reminder.item.name, occurrence.key)
-        if occurrence.component.name != "VEVENT":
+        if occurrence.component.name == "VTODO":
+            url = "/calendar?view=tasks"
+        elif occurrence.component.name != "VEVENT":
             url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
         if reminder.is_mail:
             # Ignore the alarm's ATTENDEE lines, so that an alarm cannot send mail to other people.
@@ -244,8 +247,10 @@ class Reminders:
                 reminder_key(view, reminder.item, reminder.digest),
                 ", ".join(filter(None, [when, place])),
             )
+            moment = occurrence.end if occurrence.component.name == "VTODO" else occurrence.start
+            period = period_of(moment, moment, when.removeprefix("Due "))
             await self._common.notifications.add(
-                user, Notification(key, REMINDER.name, title, text, url, user)
+                user, Notification(key, REMINDER.name, title, text, url, user, period=period)
             )
 
     async def _zone(self, user: str) -> tzinfo:

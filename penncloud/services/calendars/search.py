@@ -22,6 +22,7 @@ from penncloud.services.base.text_index.query import BadQuery, SearchQuery
 from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.ical.times import zone_of
 from penncloud.services.calendars.view import CalendarView, Item, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
@@ -173,4 +174,5 @@ def _result(
         snippet(details[:_MAX_TEXT_CHARACTERS], query),
         view.title,
         shown.span(zone)[0],
+        "" if zone_of(shown.start) else shown.start.isoformat(),
     )

@@ -22,6 +22,19 @@ def local_text(unix_s: float, zone: tzinfo) -> str:
     return f"{text} {name if name.isalpha() else local.strftime('%z')}"
 
 
+def weekday_text(day: date) -> str:
+    """Return a day such as "Wed 1 Jul 2026"."""
+    return f"{day:%a} {day.day} {day:%b %Y}"
+
+
+def period_text(start: datetime, end: datetime) -> str:
+    """Return the day and the times on the clock, without the name of the zone."""
+    text = f"{weekday_text(start)}, {start:%H:%M}"
+    if end.date() != start.date():
+        return f"{text} \N{EN DASH} {weekday_text(end)}, {end:%H:%M}"
+    return text if end == start else f"{text}\N{EN DASH}{end:%H:%M}"
+
+
 def end_of_day(day: date, zone: tzinfo) -> float:
     """Return the Unix time at which a day ends in a zone."""
     return datetime.combine(day, time(23, 59, 59, fold=1), zone).timestamp() + 1

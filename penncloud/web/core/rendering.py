@@ -59,6 +59,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         iso=iso_time,
         time=time_text,
         day=day_text,
+        notification_text=lambda notification: notification.text_in(reader_zone.get()),
         json=lambda value: msgspec.json.encode(value).decode(),
         initials=initials,
         tone=tone,

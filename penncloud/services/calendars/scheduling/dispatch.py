@@ -45,6 +45,7 @@ from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
 from penncloud.services.collections.collections import BadObject, NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import PutCell
@@ -214,9 +215,13 @@ class Dispatch:
         token: str,
         actor: str,
     ) -> None:
-        person = await self._common.people.get(user)
+        # Push messages and mails have this text. Pages convert it to the zone of the browser.
+        zone = find_zone(
+            (await self._common.people.get(user)).time_zone
+            or (await self._common.notifications.settings(user)).browser_zone
+        )
         start, end = map(parse_time, letter.times)
-        time = texts.time_span(start, end, person.zone) if person.time_zone else letter.when
+        time = texts.time_span(start, end, zone) if zone else letter.when
         prefix = notification_prefix(message.uid)
         notification = Notification(
             prefix + _digest(token),
@@ -225,6 +230,7 @@ class Dispatch:
             time,
             event_url(copy.view, copy.item.name),
             actor,
+            period=texts.period_of(start, end, time.removesuffix(texts.REPEATING)),
         )
         if letter.news != "answered":
             await self._common.notifications.clear(user, prefix, notification.key.__ne__)
