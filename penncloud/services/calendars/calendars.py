@@ -28,6 +28,7 @@ from penncloud.services.calendars.cells import (
     VISITED,
 )
 from penncloud.services.calendars.ical.components import clean_text
+from penncloud.services.calendars.task_index import add_tasks
 from penncloud.services.calendars.time_index import add_days
 from penncloud.services.calendars.view import (
     COLOR,
@@ -37,6 +38,8 @@ from penncloud.services.calendars.view import (
     TITLE,
     BusyTimes,
     CalendarView,
+    Item,
+    NoSuchObject,
     Scheduler,
 )
 from penncloud.services.collections.collections import (
@@ -148,6 +151,15 @@ class Calendars:
                 return evolve(view)
         raise NoSuchCollection(f"“{key}” does not exist")
 
+    async def find(self, user: str, uid: str) -> tuple[CalendarView[BusyTimes], Item]:
+        """Return the copy of an event that shows a user the most. Raises NoSuchObject."""
+        views = [each for each in await self.of(user) if each.collection.count]
+        items = await gather(each.find(uid) for each in views)
+        found = [(view, item) for view, item in zip(views, items, strict=True) if item]
+        if not found:
+            raise NoSuchObject("this event does not exist, or is in no calendar that you can see")
+        return min(found, key=lambda each: each[1].is_masked)
+
     async def _read_shared(self, user: str, owner: str, name: str) -> list[CalendarView[BusyTimes]]:
         try:
             collection = await self.collections.get(owner, name)
@@ -222,6 +234,7 @@ class Calendars:
         for collection in await self.collections.all(owner):
             if collection.count:
                 await add_days(self.collections, collection)
+                await add_tasks(self.collections, collection)
         return await self.collections.clean_up(owner)
 
     async def _update_personal(

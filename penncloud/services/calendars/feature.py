@@ -30,6 +30,7 @@ from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.search import EVENT, EventSearch
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
+from penncloud.services.calendars.tasks import Tasks
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender, Post
 
@@ -50,6 +51,7 @@ class CalendarsFeature(Feature):
         self.scheduling: Scheduling = Scheduling(common, self.calendars, common.offered(Post))
         self._search = EventSearch(common, self.calendars)
         self.editor = Editor(common)
+        self.tasks = Tasks(common.environment)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
         self.reminders = Reminders(common, self.calendars, common.offered(NoticeSender))

@@ -1,18 +1,54 @@
-"""Which calendars make a user busy, and which one gets the invitations (RFC 6638, 9.1 and 9.2)."""
+"""A user's choices for all calendars.
+
+These are which calendars make the user busy, which one gets the invitations (RFC 6638, 9.1 and 9.2), the
+default reminder and the working hours.
+"""
 
 from __future__ import annotations
 
+from datetime import time
 from typing import Final
+
+import msgspec
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES
 from penncloud.services.calendars.view import BusyTimes, CalendarView
+from penncloud.services.collections.collections import BadCollection
 
 TRANSPARENCY: Final = "transparency"  # a key of `CalendarView.properties`, with one of these:
 OPAQUE: Final = "opaque"
 TRANSPARENT: Final = "transparent"
 _INVITATIONS: Final = "invitations"  # a property of the default calendar: the id of the chosen one
+_PREFERENCES: Final = "preferences"  # a property of the default calendar
+
+
+class Preferences(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`reminder_minutes` is None without a default reminder. In `work_days`, 0 is Monday."""
+
+    reminder_minutes: int | None = None
+    work_start: time = time(9)
+    work_end: time = time(17)
+    work_days: tuple[int, ...] = (0, 1, 2, 3, 4)
+
+
+async def preferences_of(calendars: Calendars, user: str) -> Preferences:
+    stored = (await calendars.open(user)).properties.get(_PREFERENCES, "{}")
+    return msgspec.json.decode(stored, type=Preferences)
+
+
+async def set_preferences(calendars: Calendars, user: str, chosen: Preferences) -> None:
+    """Raises BadCollection."""
+    if not 0 <= (chosen.reminder_minutes or 0) <= MAX_ALARM_MINUTES:
+        raise BadCollection("a reminder is at most four weeks before the event")
+    if chosen.work_end <= chosen.work_start:
+        raise BadCollection("the working hours end before they start")
+    if not chosen.work_days:
+        raise BadCollection("choose at least one working day")
+    properties = {_PREFERENCES: msgspec.json.encode(chosen).decode()}
+    await calendars.update(await calendars.open(user), properties=properties)
 
 
 def transparency_of(view: CalendarView[BusyTimes]) -> str:

@@ -46,9 +46,12 @@ async def steps_back(
 
 async def undo(
     calendars: Calendars, scheduling: Scheduling, user: str, steps: Sequence[Step]
-) -> None:
-    """Raises ObjectChanged before the first step if it can, and what `CalendarView.put` raises."""
-    found = []
+) -> str:
+    """Return the ETag of the restored object, or "".
+
+    Raises ObjectChanged before the first step if it can, and what `CalendarView.put` raises.
+    """
+    found, etag = [], ""
     for step in steps:
         view = await calendars.open(user, step.calendar)
         present = next(iter(await view.get_many([step.name])), None)
@@ -64,7 +67,8 @@ async def undo(
             item = Item(step.name, content.uid, "", 0, step.earlier, {})
             if not await scheduling.own_answer(view, item, content.main):
                 content = _after_cancellation(content)
-        await view.require(Edit).put(step.name, content, step.etag)
+        etag = (await view.require(Edit).put(step.name, content, step.etag)).etag
+    return etag
 
 
 def _after_cancellation(content: CalendarObject) -> CalendarObject:

@@ -39,6 +39,14 @@ from penncloud.services.calendars.ical.alarms import (
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.todos import is_done
+from penncloud.services.calendars.task_index import (
+    first_tasks,
+    has_task_index,
+    marked_if_empty,
+    task_entries,
+    task_key,
+)
 from penncloud.services.calendars.time_index import candidates, index_entries
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import (
@@ -308,6 +316,20 @@ class CalendarView(Generic[_Checked_co]):
         async for item in self._read(found):
             yield item
 
+    async def tasks(self: CalendarView[Read], limit: int, *, are_done: bool) -> list[Item]:
+        """Return the open tasks that are due first, or those that were done last. Some can be masked."""
+        if not self.collection.count:
+            return []
+        if has_task_index(self.collection):
+            return await self.get_many(await first_tasks(self._contents, limit, are_done=are_done))
+        await self._collections.jobs.report_change(self._collections.cleanup, self.owner)
+        found = [
+            (task_key(item.content), item)
+            async for item in self.of_kind("VTODO", UTC)
+            if is_done(item.content) == are_done
+        ]
+        return [item for _, item in sorted(found, key=lambda each: each[0])[:limit]]
+
     async def entries(self) -> AsyncIterator[Entry]:
         """Yield name and ETag of each object. The `size` of a private object includes its hidden parts."""
         if self.can_read:
@@ -416,6 +438,7 @@ class CalendarView(Generic[_Checked_co]):
         index = (
             index_entries(content)
             | alarm_entries(content)
+            | task_entries(content)
             | word_entries(content, kept.get(AUTHOR, ""))
         )
         return Put(name, content.uid, content.data, index, kept)
@@ -441,7 +464,7 @@ class CalendarView(Generic[_Checked_co]):
             await PERSONAL_ROWS.open(self._table, self.user).mark(VISITED[self.owner])
         try:
             self.collection = await self._collections.change(
-                self.collection, changes, operations, ignores_quota=ignores_quota
+                marked_if_empty(self.collection), changes, operations, ignores_quota=ignores_quota
             )
         except Conflict:
             await self.refresh()

@@ -68,6 +68,9 @@ class Collection(msgspec.Struct, frozen=True, omit_defaults=True):
     epoch: str = ""  # changes when earlier tokens become invalid
     count: int = 0
     size: int = 0
+    # How complete the feature's index is. Version 0.4 drops this field with each write, which tells that
+    # the object may lack later kinds of entries.
+    index_level: int = 0
     # Not stored:
     owner: str = ""
     name: str = ""

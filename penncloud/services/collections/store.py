@@ -191,7 +191,7 @@ class Collections:
     ) -> Collection:
         """Replace an entry of some objects by others, given by their names. Apps notice no change.
 
-        Raises Conflict like `change`.
+        With an empty `old_key`, the entries are only added. Raises Conflict like `change`.
         """
         objects, index = OBJECTS.under(collection.id), INDEX.under(collection.id)
         found = await self._row(collection.owner).get_many([objects[name] for name in entries])
@@ -199,9 +199,12 @@ class Collections:
         for (name, new), stored in zip(entries.items(), found, strict=True):
             if stored is not None:
                 header, data = stored
-                keys = (*(each for each in header.keys if each != old_key), *new)
+                keys = (
+                    *(each for each in header.keys if each != old_key and each not in new),
+                    *new,
+                )
                 operations.append(objects[name].put((replace(header, keys=keys), data)))
-                operations.append(index[f"{old_key}\0{name}"].delete())
+                operations += [index[f"{old_key}\0{name}"].delete()] if old_key else []
                 operations += [index[f"{key}\0{name}"].put(value) for key, value in new.items()]
         return await self._store(collection, operations)
 

@@ -33,6 +33,11 @@ from penncloud.services.calendars.ical.times import (
 
 
 def set_times(event: Component, start: Time, end: Time) -> None:
+    if event.name == "VTODO":  # It keeps the kinds of times that it has.
+        for name, value in (("DTSTART", start), ("DUE", end)):
+            if event.get(name):
+                event.set(time_property(name, value))
+        return
     event.set(time_property("DTSTART", start))
     event.remove("DURATION", "DTEND")
     if end != start:  # RFC 5545, 3.8.2.2

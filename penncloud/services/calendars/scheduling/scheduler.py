@@ -15,9 +15,16 @@ from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.components import MAX_LINES, Component, Property
-from penncloud.services.calendars.ical.fields import MAX_ATTENDEES, person_property
+from penncloud.services.calendars.ical.fields import (
+    MAX_ATTENDEES,
+    Alarm,
+    answers_of,
+    person_property,
+    write_alarms,
+)
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
+from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.availability import Availability
@@ -34,6 +41,7 @@ from penncloud.services.calendars.scheduling.participants import (
     DELIVERED,
     FAILED,
     SENT,
+    UNANSWERED,
     UNKNOWN,
     Answer,
     address_of,
@@ -112,6 +120,8 @@ class Scheduling:
         own = await self.addresses.own(view.owner, draft)
         if not any(find_attendee(each, own) for each in events):
             raise NotAllowed("you are not invited to this event")
+        if answer != "DECLINED":
+            await self._add_default_reminder(view, events, own)
         for event in events:
             set_attendees(event, own, partstat=answer, rsvp="")
         return await view.require(Edit).put(name, CalendarObject.build(draft.calendar), item.etag)
@@ -201,6 +211,22 @@ class Scheduling:
             if INVITED in item.notes:
                 with suppress(NoSuchObject):
                     await view.delete(item.name)
+
+    async def _add_default_reminder(
+        self, view: CalendarView[BusyTimes], events: Iterable[Component], own: Collection[str]
+    ) -> None:
+        """A change between Yes and Maybe does not bring back a reminder that the user has removed."""
+        lacking = [
+            event
+            for event in events
+            if answers_of(event, own) & {UNANSWERED, "DECLINED"}
+            and "T" in event.word("DTSTART")
+            and not event.named("VALARM")
+        ]
+        if lacking and view.is_own:
+            minutes = (await preferences_of(self._calendars, view.user)).reminder_minutes
+            for event in lacking:
+                write_alarms(event, [] if minutes is None else [Alarm(minutes)], "")
 
     async def _twin(self, change: Change, content: CalendarObject) -> Item | None:
         """Return the same person's copy of an event in another calendar that the user can change."""

@@ -1,0 +1,154 @@
+"""Tasks (RFC 5545, 3.6.2): which occurrence is next, ticking it off, and changing when it is due.
+
+Apps tick off a repeating task in two ways: Thunderbird adds a completed override, and most others move the
+start of the series. Both are read here. Only the second is written, because all apps understand it.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from itertools import islice
+from math import inf
+
+from penncloud.services.calendars.ical import series_changes
+from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.times import (
+    Time,
+    instant,
+    later,
+    parse_time,
+    stamp_property,
+    time_property,
+    wall_clock,
+    zone_of,
+)
+
+
+def open_occurrences(content: CalendarObject) -> list[Occurrence]:
+    """Return the first two occurrences that are not done. A task without dates has none."""
+    series, found = content.series, list[Occurrence]()
+    if series.master is None or not _is_closed(series.master):
+        with suppress(TooManyRepetitions):
+            # The overrides come first, and then the others in order.
+            found += islice(content.occurrences(-inf, inf), len(series.overrides) + 2)
+    return sorted((x for x in found if not _is_closed(x.component)), key=_position)[:2]
+
+
+def is_done(content: CalendarObject) -> bool:
+    """A cancelled task counts as done."""
+    return not open_occurrences(content) if content.series.repeats else _is_closed(content.main)
+
+
+def current(content: CalendarObject) -> Occurrence | None:
+    """Return the occurrence that a list shows, or None for a task without dates."""
+    return next(iter(open_occurrences(content)), None) or content.find("")
+
+
+def due_of(content: CalendarObject) -> Time | None:
+    """Some apps give a repeating task only a start, which then counts."""
+    if (shown := current(content)) is None:
+        return None
+    has_end = shown.component.get("DUE") or shown.component.get("DURATION")
+    return shown.end if has_end or content.series.repeats else None
+
+
+def completed_s(content: CalendarObject) -> float:
+    """Return when a task was done or last changed, or 0."""
+    for name in ("COMPLETED", "LAST-MODIFIED", "DTSTAMP"):
+        with suppress(BadCalendarData):
+            return instant(parse_time(content.main.text(name)))
+    return 0
+
+
+def ticked(content: CalendarObject, now: float) -> list[Component]:
+    """Return the components after the next occurrence is done."""
+    coming, series = open_occurrences(content), content.series
+    if len(coming) < 2:
+        components = [each.copy() for each in content.components]
+        closed = [series.master, *(each.component for each in coming)]
+    elif coming[0].component is not series.master:
+        components, closed = [each.copy() for each in content.components], [coming[0].component]
+    else:
+        components, closed = _starting_at(content, coming[1]), []
+        components[0].remove("PERCENT-COMPLETE")
+        _shift_alarms(components[0], _position(coming[1]) - _position(coming[0]))
+    for task in [each for each in components if each in closed]:
+        task.set(Property("STATUS", "COMPLETED"))
+        task.set(stamp_property("COMPLETED", now))
+        task.set(Property("PERCENT-COMPLETE", "100"))
+    return components
+
+
+def reopened(content: CalendarObject) -> list[Component]:
+    """Return the components of a task that is open again, with its last occurrence if none is left."""
+    components = [each.copy() for each in content.components]
+    _reopen(components[content.components.index(content.main)])
+    if is_done(series_changes.rebuilt(content, components)) and content.series.overrides:
+        last = content.series.overrides[max(content.series.overrides)]
+        _reopen(components[content.components.index(last.component)])
+    return components
+
+
+def rescheduled(content: CalendarObject, due: Time | None) -> list[Component]:
+    """Return the components with another due date for the next occurrence. A series goes on from there."""
+    shown, series = current(content), content.series
+    if shown and series.repeats and shown.component is series.master:
+        components = _starting_at(content, shown)
+        task = components[0]
+    else:
+        components = [each.copy() for each in content.components]
+        task = components[content.components.index(shown.component if shown else content.main)]
+    task.remove("DURATION")
+    if due is None:
+        task.remove("DUE")
+        return components
+    task.set(time_property("DUE", due))
+    if shown:
+        _shift_alarms(task, instant(due) - instant(shown.end))
+    if shown and task.get("DTSTART"):
+        start = later(due, shown.start - shown.end) if series.repeats else _like(due, shown.start)
+        is_kept = instant(start) < instant(due) and (series.repeats or shown.start != shown.end)
+        task.set(time_property("DTSTART", start if is_kept else due))
+    return components
+
+
+def _is_closed(task: Component) -> bool:
+    status = task.word("STATUS")
+    return status in ("COMPLETED", "CANCELLED") if status else task.get("COMPLETED") is not None
+
+
+def _reopen(task: Component) -> None:
+    task.set(Property("STATUS", "NEEDS-ACTION"))
+    task.remove("COMPLETED", "PERCENT-COMPLETE")
+
+
+def _position(occurrence: Occurrence) -> float:
+    return instant(occurrence.recurrence_id or occurrence.start)
+
+
+def _starting_at(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
+    """Return the master, moved to an occurrence, and all overrides. The earlier ones are the history."""
+    overrides = [each.component.copy() for each in content.series.overrides.values()]
+    return [series_changes.following(content, occurrence)[0], *overrides]
+
+
+def _like(model: Time, value: Time) -> Time:
+    """DTSTART and DUE have to be both dates, both floating, or both in a zone (RFC 5545, 3.8.2.3)."""
+    if not isinstance(model, datetime):
+        return wall_clock(value).date()
+    return (
+        value if zone_of(value) and model.tzinfo else wall_clock(value).replace(tzinfo=model.tzinfo)
+    )
+
+
+def _shift_alarms(task: Component, length_s: float) -> None:
+    """Move the alarms at fixed times, which Apple's apps write, along with their task."""
+    for alarm in task.named("VALARM"):
+        if trigger := alarm.get("TRIGGER"):
+            with suppress(BadCalendarData):
+                moved = stamp_property("", instant(parse_time(trigger.value), UTC) + length_s)
+                alarm.set(trigger._replace(value=moved.value))
