@@ -29,7 +29,7 @@ class CalendarJourney(Journey):
         own, invited = (x.page.get_by_role("button", name="Journal club") for x in (carla, cyril))
         expect(invited).to_contain_text("unanswered")
         # It has no box in the moment in which the grid is drawn again.
-        box = wait_for(page, own.bounding_box, "the event in the grid")
+        box = wait_for(page, own.locator("..").bounding_box, "the event in the grid")
         x, y = box["x"] + 20, box["y"] + 10
         page.mouse.move(x, y)
         page.mouse.down()

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from penncloud.services.calendars.subscriptions import subscription_of
-from penncloud.web.calendars import _attendees, _results, _rooms_api, _views
+from penncloud.web.calendars import _attendees, _links, _results, _rooms_api, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
 from penncloud.web.calendars._listing import EventLists, calendar_path, color_of
 from penncloud.web.calendars._live import CalendarsTopic
+from penncloud.web.calendars._preferences import PreferencePages
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._repetition import date_text
 from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
+from penncloud.web.calendars._tasks import TaskPages
 from penncloud.web.calendars._transfer import TransferPages
 from penncloud.web.calendars._typed import reminder_text
 from penncloud.web.core.application import Application
@@ -37,6 +39,9 @@ def mount(app: Application, context: WebContext) -> None:
     _views.mount(app, context)
     _results.mount(app, context)
     _attendees.mount(app, context)
+    _links.mount(app, context)
+    TaskPages(context).mount(app)
+    PreferencePages(context).mount(app)
     EventPages(context).mount(app)
     EventForm(context).mount(app)
     SettingsPages(context).mount(app)

@@ -15,7 +15,9 @@ from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import Attendee, BadEvent, attendees_of
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant
+from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling.participants import address_of, participants
+from penncloud.services.calendars.scheduling.suggestions import SEARCHED_DAYS, free_starts
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 from penncloud.services.formats.addresses import NamedAddress, comparable
 from penncloud.services.identity.profiles import Person
@@ -158,6 +160,14 @@ class _Bar:
         ]
 
 
+@frozen
+class _Suggestions:
+    """Starts and ends at which all are free, but for the `unknown` number whose times were not read."""
+
+    times: Sequence[tuple[datetime, datetime]]
+    unknown: int
+
+
 def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[float]) -> object:
     is_busy = any(x.start_s < span[1] and x.end_s > span[0] for x in busy or ())
     times = ", ".join(
@@ -191,7 +201,7 @@ async def _with_members(
 def mount(app: Application, context: WebContext) -> None:
     @app.route("/calendar/free-times", methods=["POST"])
     async def free_times(request: WebRequest) -> bytes:
-        """Respond with the day of the user and of each attendee, or nothing while the form is incomplete."""
+        """Respond with the day of each attendee and other times, or nothing while the form is incomplete."""
         form, login = request.form(), request.login
         when = When.read(form)
         try:
@@ -207,24 +217,39 @@ def mount(app: Application, context: WebContext) -> None:
         labels |= {key: label for key, label in named.items() if key not in labels}
         bar, span = _Bar.around(start, end), (instant(start), instant(end))
 
-        async def row(address: str) -> object:
+        shown = list(labels)[:MAX_FREE_TIMES]
+
+        async def busy(address: str, first: datetime, stop: datetime) -> list[Busy] | None:
             try:
-                busy = await context.cloud.scheduling.availability.busy(
+                return await context.cloud.scheduling.availability.busy(
                     login.name,
                     address,
-                    instant(bar.start),
-                    instant(bar.end),
+                    instant(first),
+                    instant(stop),
                     zone,
                     without_uid=form.text("uid", ""),
                 )
             except TooManyRepetitions:
-                busy = None
-            return _row(labels[address], busy, bar, span)
+                return None
 
+        on_bar = await gather(busy(each, bar.start, bar.end) for each in shown)
+        suggestions = None
+        if not when.all_day and timedelta() < end - start < timedelta(1):
+            now = datetime.fromtimestamp(context.environment.now(), zone)
+            earliest = max(now, start + timedelta(minutes=1))
+            stop = earliest + timedelta(SEARCHED_DAYS)
+            coming = await gather(busy(each, earliest, stop) for each in shown)
+            hours = await preferences_of(context.cloud.calendars, login.name)
+            taken = [each for some in coming for each in some or ()]
+            suggestions = _Suggestions(
+                [(x, x + (end - start)) for x in free_starts(taken, earliest, end - start, hours)],
+                len(labels) - sum(each is not None for each in coming),
+            )
         return context.page(
             request,
             "calendars/free_times.html",
-            rows=await gather(map(row, list(labels)[:MAX_FREE_TIMES])),
+            rows=[_row(labels[x], y, bar, span) for x, y in zip(shown, on_bar, strict=True)],
+            suggestions=suggestions,
             omitted=max(0, len(labels) - MAX_FREE_TIMES),
             marks=bar.marks(),
             chosen=bar.part(*span),

@@ -11,7 +11,9 @@ from attrs import frozen
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.editing import Scope
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import BadEvent, EventFields, alarms_of
+from penncloud.services.calendars.ical.links import attachments_of, meeting_of, without_meeting
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time
 from penncloud.services.calendars.reader_reminders import offered_choice
@@ -21,9 +23,9 @@ from penncloud.services.calendars.scheduling.reception import Copy
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
 from penncloud.web.calendars._attendees import guests_of, refusal_text
-from penncloud.web.calendars._listing import NO_TITLE, event_path, listed_of, local
+from penncloud.web.calendars._listing import NO_TITLE, event_path, lasting_path, listed_of, local
 from penncloud.web.calendars._repetition import repetition_text
-from penncloud.web.calendars._results import ERRORS, day_path, done, undo_text
+from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
@@ -46,6 +48,10 @@ class Opened:
     @property
     def key(self) -> str:
         return self.occurrence.key if self.occurrence else ""
+
+    @property
+    def component(self) -> Component:
+        return self.occurrence.component if self.occurrence else self.item.content.main
 
     def path(self, action: str) -> str:
         return event_path(self.view, self.item.name, self.key, action)
@@ -98,6 +104,10 @@ class EventPages(Pages):
         if occurrence is not None:
             event, shown = occurrence.component, Shown(item, occurrence, *occurrence.span(zone))
             listed = listed_of(view, shown, zone, opened.answer)
+        meeting = meeting_of(event)
+        place, description = without_meeting(
+            event.text("LOCATION"), event.text("DESCRIPTION"), meeting
+        )
         can_edit = view.can_write and not item.is_masked and item.content.kind == "VEVENT"
         return self._context.page(
             request,
@@ -108,6 +118,11 @@ class EventPages(Pages):
             item=item,
             event=event,
             listed=listed,
+            place=place,
+            description=description,
+            meeting=meeting,
+            attachments=attachments_of(event),
+            link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
             repetition=repetition_text(item.content.series),
             repeats=bool(opened.key),
@@ -126,7 +141,7 @@ class EventPages(Pages):
         opened, form = await open_event(self._context, request, key, name), request.form()
         view, old, zone = opened.view, opened.occurrence, time_zone(request)
         if old is None:
-            raise BadEvent("tasks are edited in apps")
+            raise BadEvent("a task without dates cannot be moved")
         (first, start_time), (last, end_time) = (
             form.text(x).partition("T")[::2] for x in ("start", "end")
         )
@@ -193,8 +208,12 @@ class EventPages(Pages):
         is_gone = any(not each.etag for each in steps)
         if is_gone and not await self._cloud.scheduling.can_restore(opened.view, opened.item):
             steps = []
+        is_task = opened.item.content.kind == "VTODO"
+        message, back = (
+            ("Task deleted", TASKS_PATH) if is_task else ("Event deleted", day_path(day))
+        )
         if request.wants_page and steps:
             return self._context.page(
-                request, "calendars/done.html", undo=undo_text(steps), back=day_path(day)
+                request, "calendars/done.html", message=message, undo=undo_text(steps), back=back
             )
-        return done(request, "Event deleted", day, steps)
+        return done(request, message, day, steps, url=back)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import datetime, timedelta, tzinfo
 from typing import Any, Final
 
@@ -10,8 +11,10 @@ from msgspec.structs import replace
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
-from penncloud.services.calendars.ical.fields import BadEvent, EventFields
+from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventFields
+from penncloud.services.calendars.ical.links import attachments_of, with_meeting
 from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject, NoSuchCollection
@@ -27,7 +30,7 @@ from penncloud.web.calendars._attendees import (
 from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
-from penncloud.web.calendars._typed import Typed, When, in_zone_of, read_day
+from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
@@ -48,11 +51,16 @@ _REFUSALS: Final = (
 )
 # The fields that the address of the form can fill in.
 _PREFILLED: Final = ("title", "description", "attendees")
-_NAMES: Final = {"when": "time", "is_private": "privacy", "is_free": "free time"}
+_NAMES: Final = {
+    "when": "time",
+    "is_private": "privacy",
+    "is_free": "free time",
+    "meeting": "meeting room",
+}
 
 
 def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
-    """Return the times that the user has chosen in a grid, or else the next full hour."""
+    """Return the times that the user has chosen in a grid, or else the next full hour on the chosen day."""
     try:
         start = datetime.fromisoformat(query.text("start", ""))
         end = datetime.fromisoformat(
@@ -63,8 +71,17 @@ def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
         return When.of(start, end, zone)
     except (ValueError, OverflowError):
         day = read_day(query.text("date", "")) or now.date()
-        start = datetime(day.year, day.month, day.day, now.hour) + timedelta(hours=1)
+        start = datetime(day.year, day.month, day.day, min(now.hour + 1, 23))
         return When.of(start, start + timedelta(hours=1), zone)
+
+
+def _texts(typed: Typed, changed: Collection[str], old: Occurrence | None) -> dict[str, str]:
+    """Return the place and the description with the meeting room, which the form shows apart from them."""
+    place, description = with_meeting(typed.place, typed.description, typed.meeting)
+    is_same_place = (
+        old and "place" not in changed and place == one_line(old.component.text("LOCATION"))
+    )
+    return {"description": description} | ({} if is_same_place else {"place": place})
 
 
 def _conflict_text(names: list[str], present: Typed) -> str:
@@ -91,7 +108,10 @@ class EventForm(Pages):
         zone = time_zone(request)
         now = datetime.fromtimestamp(self._context.environment.now(), zone)
         texts: dict[str, Any] = {x: request.query.text(x, "").strip() for x in _PREFILLED}
-        typed = Typed(DEFAULT, _proposed(request.query, now, zone), **texts)
+        when = _proposed(request.query, now, zone)
+        minutes = (await preferences_of(self._cloud.calendars, request.login.name)).reminder_minutes
+        reminders = () if minutes is None or when.all_day else (Alarm(minutes),)
+        typed = Typed(DEFAULT, when, reminders=reminders, **texts)
         return await self._page(request, typed, typed)
 
     async def create(self, request: WebRequest) -> bytes:
@@ -166,7 +186,7 @@ class EventForm(Pages):
         )
         steps = await steps_back(view, event.item, item) if is_same_calendar else []
         message = "Event saved" + await refusal_text(target, item)
-        return done(request, message, read_day(typed.when.start_date), steps)
+        return done(request, message, read_day(typed.when.start_date), steps, item.etag)
 
     async def _changes(self, typed: Typed, opened: Typed) -> dict[str, Any]:
         """The field for people rewrites its text, so only other addresses count as a change."""
@@ -184,7 +204,9 @@ class EventForm(Pages):
         if event.item.is_masked:
             raise NotAllowed("this event is private")
         if event.occurrence is None or event.item.content.kind != "VEVENT":
-            raise BadEvent("tasks and journal entries are edited in apps")
+            raise BadEvent(
+                "this is no event. Tasks are edited in their list, and journal entries in apps"
+            )
         typed = Typed.of(event.view.key, event.item.content, event.occurrence, time_zone(request))
         return with_attendees(
             typed, event.occurrence.component, await rooms_by_address(self._context)
@@ -195,8 +217,13 @@ class EventForm(Pages):
     ) -> EventFields:
         """Return the fields that differ from `present`, or all for a new event. Raises BadEvent."""
         changed = typed.changes(present).keys() if present else set(typed.__struct_fields__)
-        plain = ("title", "place", "description", "is_private")
+        plain = ("title", "place", "description", "is_private", "attachments")
         fields: dict[str, Any] = {name: getattr(typed, name) for name in plain if name in changed}
+        if changed & {"meeting", "place", "description"} and (
+            typed.meeting or "meeting" in changed
+        ):
+            fields["meeting_url"] = typed.meeting
+            fields |= _texts(typed, changed, old)
         if "is_free" in changed:
             fields["is_busy"] = not typed.is_free
         if "reminders" in changed:
@@ -244,6 +271,8 @@ class EventForm(Pages):
             calendars=[each for each in views if each.can_write and "VEVENT" in each.kinds],
             rooms=await rooms_by_address(self._context),
             zones=city_zones(),
+            has_meetings=await self._cloud.meetings.is_offered(),
+            embedded=[x for x in attachments_of(event.component) if not x.url] if event else [],
             is_invitation=is_invitation,
             repeats=bool(event and event.key),
             repetition_text=repetition_text(event.item.content.series) if event else "",

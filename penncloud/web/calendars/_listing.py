@@ -16,6 +16,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.ical.components import Component
+from penncloud.services.calendars.ical.links import meeting_of, without_meeting
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.scheduling.participants import (
@@ -28,6 +29,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import sentence
 
 MAX_SHOWN: Final = 2000
+LASTING_PATH: Final = "/calendar/event"
 NO_TITLE: Final = "(no title)"
 COLORS: Final = {
     "#2f66e8": "Blue",
@@ -58,6 +60,11 @@ def event_path(
     return f"{path}?at={key}" if key else path
 
 
+def lasting_path(uid: str, key: str = "") -> str:
+    """Return the address of an occurrence for everybody who has it in a calendar."""
+    return f"{LASTING_PATH}?uid={quote(uid, safe='@')}" + (f"&at={key}" if key else "")
+
+
 def color_of(view: CalendarView[BusyTimes]) -> str:
     """Return the chosen color without its opacity, or one that follows from the key."""
     offset = 0 if view.key == "default" else 1 + sum(view.key.encode()) % (len(COLORS) - 1)
@@ -82,6 +89,7 @@ class Listed(msgspec.Struct, frozen=True):
     url: str
     title: str
     place: str
+    meeting: str
     state: str
     answer: str
     calendar: str
@@ -110,10 +118,11 @@ def listed_of(view: CalendarView[BusyTimes], shown: Shown, zone: tzinfo, answer:
     key, calendar = occurrence.key, view.title
     url = event_path(view, item.name, key)
     state = "cancelled" if event.word("STATUS") == "CANCELLED" else _STATES.get(answer, "")
+    meeting = meeting_of(event)
     grid: dict[str, Any] = {
         "id": hashlib.sha256(url.encode()).hexdigest()[:12],
         "title": event.text("SUMMARY")[:200].strip() or NO_TITLE,
-        "place": event.text("LOCATION")[:200],
+        "place": without_meeting(event.text("LOCATION"), "", meeting)[0][:200],
         "start": clock_text(start),
         "end": clock_text(end),
         "allDay": occurrence.is_all_day,
@@ -131,6 +140,7 @@ def listed_of(view: CalendarView[BusyTimes], shown: Shown, zone: tzinfo, answer:
         url,
         grid["title"],
         grid["place"],
+        meeting,
         state,
         answer,
         calendar,
@@ -212,7 +222,9 @@ class EventLists:
                 listed_of(view, x, zone, _answer(context, view.owner, x.occurrence.component))
                 async for x in paced(context.environment, found[: MAX_SHOWN + 1])
             ]
-            size_bytes = sum(_LISTED_BYTES + 2 * len(each.grid_json) for each in events)
+            size_bytes = sum(
+                _LISTED_BYTES + 2 * len(each.grid_json) + len(each.meeting) for each in events
+            )
             self._kept.put(key, events, version, size_bytes=size_bytes)
         return events
 

@@ -22,6 +22,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
+TASKS_PATH: Final = "/calendar?view=tasks"
 ERRORS: Final[ErrorStatuses] = {
     NoSuchCollection: 404,
     NoSuchObject: 404,
@@ -41,12 +42,19 @@ def undo_text(steps: Sequence[Step]) -> str:
 
 
 def done(
-    request: WebRequest, message: str, day: date | None, steps: Sequence[Step] = (), etag: str = ""
+    request: WebRequest,
+    message: str,
+    day: date | None,
+    steps: Sequence[Step] = (),
+    etag: str = "",
+    *,
+    url: str = "",
 ) -> bytes:
-    """Tell a script what was done, or show the day of the event."""
+    """Tell a script what was done, or show `url` or else the day of the event."""
+    url = url or day_path(day)
     if request.wants_page:
-        return see_other(request, day_path(day))
-    result = {"message": message, "url": day_path(day), "undo": undo_text(steps), "etag": etag}
+        return see_other(request, url)
+    result = {"message": message, "url": url, "undo": undo_text(steps), "etag": etag}
     return json_response(request, result)
 
 
@@ -62,5 +70,5 @@ def mount(app: Application, context: WebContext) -> None:
         if not 0 < len(steps) <= 2:
             raise WebError(400, "There is nothing to undo.")
         cloud = context.cloud
-        await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
-        return done(request, "Undone", None)
+        etag = await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
+        return done(request, "Undone", None, etag=etag)

@@ -15,6 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, alarms_of
+from penncloud.services.calendars.ical.links import (
+    Attachment,
+    attachments_of,
+    meeting_of,
+    without_meeting,
+)
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import WEEKDAYS
 from penncloud.services.calendars.ical.series import Occurrence
@@ -128,21 +134,28 @@ class Typed(msgspec.Struct, frozen=True):
     reminders: tuple[Alarm, ...] = ()
     is_private: bool = False
     is_free: bool = False
+    attachments: tuple[Attachment, ...] = ()  # only those with web addresses
+    meeting: str = ""
 
     @classmethod
     def of(cls, key: str, content: CalendarObject, occurrence: Occurrence, reader: tzinfo) -> Typed:
         """Return the fields of an occurrence, without attendees and rooms."""
         event, when = occurrence.component, When.of(occurrence.start, occurrence.end, reader)
+        meeting = meeting_of(event)
+        texts = event.text("LOCATION"), event.text("DESCRIPTION").strip()
+        place, description = without_meeting(*texts, meeting)
         return cls(
             key,
             when,
-            _one_line(event.text("SUMMARY")),
+            one_line(event.text("SUMMARY")),
             repetition_of(content.series, date.fromisoformat(when.start_date)),
-            _one_line(event.text("LOCATION")),
-            event.text("DESCRIPTION").strip(),
+            one_line(place),
+            description,
             reminders=tuple(alarms_of(event)),
             is_private=content.is_private,
             is_free=event.word("TRANSP") == "TRANSPARENT",
+            attachments=tuple(each for each in attachments_of(event) if each.url),
+            meeting=meeting,
         )
 
     @classmethod
@@ -175,6 +188,8 @@ class Typed(msgspec.Struct, frozen=True):
             attendees=form.text("attendees", "").strip(),
             rooms=tuple(sorted(set(filter(None, form.all("rooms"))))),
             is_private=bool(form.text("is_private", "")),
+            attachments=_attachments(form) if "attachments" in form.fields else self.attachments,
+            meeting=form.text("meeting", self.meeting).strip(),
         )
 
     def changes(self, earlier: Typed) -> dict[str, Any]:
@@ -201,7 +216,14 @@ class Typed(msgspec.Struct, frozen=True):
         )
 
 
-def _one_line(text: str) -> str:
+def _attachments(form: Form) -> tuple[Attachment, ...]:
+    try:
+        return msgspec.json.decode(form.text("attachments"), type=tuple[Attachment, ...])
+    except msgspec.DecodeError:
+        raise WebError(400, "The form is damaged. Please open it again.") from None
+
+
+def one_line(text: str) -> str:
     """Browsers remove the line breaks from the value of an input, which would count as a change."""
     return ", ".join(line.strip() for line in text.splitlines() if line.strip())
 

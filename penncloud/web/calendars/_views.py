@@ -1,4 +1,4 @@
-"""The views of the calendar: month, week, day and agenda."""
+"""The views of the calendar: month, week, day, agenda and tasks."""
 
 from __future__ import annotations
 
@@ -6,15 +6,18 @@ from datetime import date, datetime, timedelta
 from typing import Any, Final
 
 from penncloud.web.calendars._listing import EventLists, version_of
+from penncloud.web.calendars._tasks import task_list
 from penncloud.web.calendars._typed import read_day
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
-VIEWS: Final = ("day", "week", "month", "agenda")
+VIEWS: Final = ("day", "week", "month", "agenda", "tasks")
+# The script writes both. That of the day soon expires, so the next morning begins with today.
 _VIEW_COOKIE: Final = "penncloud_calendar"
-_DAYS: Final = {"day": 1, "week": 7, "agenda": 30}
+_DAY_COOKIE: Final = "penncloud_calendar_day"
+_DAYS: Final = {"day": 1, "week": 7, "agenda": 30, "tasks": 0}
 
 
 def _days(view: str, day: date) -> tuple[date, date]:
@@ -44,13 +47,16 @@ def mount(app: Application, context: WebContext) -> None:
         now = datetime.fromtimestamp(context.environment.now(), zone)
         view = request.query.text("view", "") or request.cookie(_VIEW_COOKIE)
         view = view if view in VIEWS else "week"
-        day = read_day(request.query.text("date", "")) or now.date()
+        left_at = "" if request.query.text("view", "") else request.cookie(_DAY_COOKIE)
+        day = read_day(request.query.text("date", left_at)) or now.date()
         calendars = await context.cloud.calendars.of(request.login.name)
-        listing = await events.between(calendars, *_days(view, day), zone)
+        tasks = await task_list(context, request, calendars) if view == "tasks" else None
+        listing = await events.between([] if tasks else calendars, *_days(view, day), zone)
         in_grid = () if view == "agenda" else listing.events
         state: dict[str, Any] = {
             "view": view,
             "date": day,
+            "today": now.date(),
             "zone": str(zone),
             "offset": _offset_text(now),
             "version": version_of(calendars),
@@ -67,4 +73,6 @@ def mount(app: Application, context: WebContext) -> None:
             following=following,
             calendars=calendars,
             listing=listing,
+            tasks=tasks,
+            nonce=context.environment.entropy(16).hex() if tasks else "",
         )

@@ -1,225 +1,315 @@
-// The page of the calendar. Each view is a page of the server, whose parts replace those that are shown.
+// The page of the calendar. The address names the chosen view. Each view is a page of the server, whose parts replace those
+// that are shown.
 
 import { subscribe } from "../events.js";
-import { postForm, request } from "../http.js";
-import { hideNotice, showNotice } from "../notice.js";
-import { localizeTimes } from "../times.js";
-import { enhance, takeResult } from "./forms.js";
+import { postForm } from "../http.js";
+import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../navigation.js";
+import { showNotice } from "../notice.js";
+import { beginLoading, changes, etagOf, expected, isSending, perform, showResult } from "./changes.js";
+import { addDays, addMonths, startOfWeek } from "./dates.js";
+import { changeOfForm, deletionOf, pathOf } from "./effects.js";
+import { takeResult } from "./forms.js";
 import { Grid } from "./grid.js";
+import { Panel } from "./panel.js";
+import { SmallMonth } from "./small-month.js";
+import { drawTasks } from "./tasks.js";
 
 const YEAR_S = 365 * 24 * 3600;
-const panel = document.getElementById("panel");
-const scopeDialog = document.getElementById("scope");
-const heading = document.getElementById("period");
-const state = () => JSON.parse(document.getElementById("state").dataset.state);
+// After a longer absence, the calendar opens with today.
+const DAY_KEPT_S = 2 * 3600;
+const DAYS = { day: 1, week: 7, month: 0, agenda: 30, tasks: 0 };
+const LISTS = { agenda: "Agenda", tasks: "Tasks" };
 
-const sources = new Map(); // the HTML of each part as the server has sent it
-const etags = new Map(); // for those in the grid, the ETags after the moves that it does not show yet
-let steps = Promise.resolve();
+const byId = (id) => document.getElementById(id);
+const period = document.querySelector(".period");
+// The HTML of each part as the server has sent it
+const sources = new Map([...document.querySelectorAll("[data-part]")].map((part) => [part.id, part.outerHTML]));
+let state = JSON.parse(byId("state").dataset.state);
+let loadedUrl = "";
 let isRefreshDue = false;
-let isMoving = false; // from the drop of an event until the server has answered
+let isAsking = false; // from the drop of a repeating event until the user has said which ones are meant
 
-/** Run an action after the earlier ones, so that it works on their result. */
-function inTurn(action) {
-  steps = steps.then(action).catch((error) => showNotice(error.message));
+/** Return the view and the day that the user has chosen. The page may not have their events yet. */
+function chosen() {
+  const query = new URLSearchParams(location.search);
+  const date = query.get("date") ?? "";
+  return {
+    view: Object.hasOwn(DAYS, query.get("view")) ? query.get("view") : period.dataset.view,
+    date: /^[1-9]\d{3}-\d\d-\d\d$/.test(date) && !Number.isNaN(Date.parse(date)) ? date : state.today,
+  };
 }
 
-async function fetchPage(url) {
-  return new DOMParser().parseFromString(await (await request(url)).text(), "text/html");
+const addressOf = ({ view, date }) => `/calendar?view=${view}${date === state.today ? "" : `&date=${date}`}`;
+
+function step({ view, date }, count) {
+  return { view, date: view === "month" ? addMonths(`${date.slice(0, 7)}-01`, count) : addDays(date, count * DAYS[view]) };
+}
+
+function rangeOf({ view, date }) {
+  const first = { week: startOfWeek(date), month: `${date.slice(0, 7)}-01` }[view] ?? date;
+  return { first, last: addDays(step({ view, date: first }, 1).date, -1) };
 }
 
 function setTitle(text) {
-  heading.textContent = text;
+  byId("period").textContent = text;
   document.title = `${text} · Calendar · PennCloud`;
 }
 
-function draw() {
-  const shown = state();
-  grid.show(shown);
-  etags.clear();
-  if (shown.view === "agenda") {
-    setTitle("Agenda");
-  }
-  if (document.activeElement.id !== "date") {
-    document.getElementById("date").value = shown.date;
-  }
-  for (const box of document.querySelectorAll("[data-color]")) {
-    box.style.setProperty("--color", box.dataset.color);
-  }
-  document.cookie = `penncloud_calendar=${shown.view}; path=/calendar; max-age=${YEAR_S}; samesite=lax`;
+const isGone = (url) => expected.get(url) === null || expected.get(url.split("/", 3).join("/"))?.isShown === false;
+
+/** Return the events of the grid as the user has changed them. Those of the agenda have only their addresses. */
+function shownEvents() {
+  const listed = [...document.querySelectorAll("#agenda [data-open]")].map((link) => ({ url: link.getAttribute("href") }));
+  const events = [...listed, ...state.events, ...[...expected.values()].filter((each) => each?.id)];
+  return [...new Map(events.map((each) => [each.url, each])).values()].filter(({ url }) => !isGone(url));
 }
 
-async function load(url) {
-  const page = await fetchPage(url);
+function drawFrame({ view, date }) {
+  period.dataset.view = view;
+  period.toggleAttribute("data-loading", loadedUrl !== location.href);
+  for (const each of Object.keys(DAYS)) {
+    Object.assign(byId(`view-${each}`), { href: addressOf({ view: each, date }), ariaCurrent: each === view ? "page" : null });
+  }
+  byId("today").href = addressOf({ view, date: state.today });
+  byId("previous").href = addressOf(step({ view, date }, -1));
+  byId("next").href = addressOf(step({ view, date }, 1));
+  byId("new-event").href = byId("add-event").href = `/calendar/new?date=${date}`;
+  const areDone = new URLSearchParams(location.search).has("done");
+  byId("open-tasks").ariaCurrent = areDone ? null : "page";
+  byId("done-tasks").ariaCurrent = areDone ? "page" : null;
+  Object.keys(LISTS).forEach((each) => (byId(each).hidden = each !== view));
+  if (view in LISTS) {
+    setTitle(LISTS[view]);
+  }
+  if (document.activeElement.id !== "date") {
+    byId("date").value = date;
+  }
+  smallMonth.show({ date, today: state.today, ...rangeOf({ view, date }) });
+  for (const box of document.querySelectorAll("[data-color]")) {
+    box.style.setProperty("--color", box.dataset.color);
+    box.checked = expected.get(calendarOf(box))?.isShown ?? box.defaultChecked;
+  }
+}
+
+function draw() {
+  drawFrame(chosen());
+  drawTasks();
+  for (const link of document.querySelectorAll("#agenda [data-open]")) {
+    link.closest("li").hidden = isGone(link.getAttribute("href"));
+  }
+  if (!grid.isBusy && !isAsking) {
+    grid.show({ ...chosen(), offset: state.offset, events: shownEvents().filter((each) => each.id) });
+  }
+}
+
+function remember() {
+  const { view, date } = chosen();
+  document.cookie = `penncloud_calendar=${view}; path=/calendar; max-age=${YEAR_S}; samesite=lax`;
+  document.cookie = `penncloud_calendar_day=${date === state.today ? "" : date}; path=/calendar; max-age=${DAY_KEPT_S}; samesite=lax`;
+}
+
+/** Give the address a view, so that Back returns to the same one. */
+function completeAddress(place) {
+  if (!new URLSearchParams(location.search).has("view")) {
+    navigation.record(addressOf(place), { replace: true });
+  }
+}
+
+const shownList = () => (state.view in LISTS && !period.hasAttribute("data-loading") ? byId(state.view) : null);
+const keepScroll = () => shownList() && saveScroll(loadedUrl, shownList());
+
+function replaceParts(page) {
   const focused = document.activeElement.id;
   for (const part of page.querySelectorAll("[data-part]")) {
     if (sources.get(part.id) !== part.outerHTML) {
       sources.set(part.id, part.outerHTML);
-      localizeTimes(part);
-      const old = document.getElementById(part.id);
-      const top = url === location.href ? old.scrollTop : 0;
-      old.replaceWith(part);
-      part.scrollTop = top;
+      byId(part.id).replaceWith(part);
     }
   }
-  if (focused && document.activeElement === document.body) {
-    document.getElementById(focused)?.focus();
-  }
+  state = JSON.parse(byId("state").dataset.state);
+  loadedUrl = location.href;
+  return focused;
 }
 
-/** Show the address that `urlOf` returns when it is its turn. */
-function go(urlOf, record = "pushState") {
-  inTurn(async () => {
-    const url = urlOf();
-    await load(url);
-    history[record](null, "", url);
+const navigation = new Navigation({
+  owns: (url) => url.pathname === "/calendar",
+  choose() {
+    keepScroll();
+    completeAddress(chosen());
+    remember();
     draw();
-  });
-}
+  },
+  async load(_, signal) {
+    const endLoading = beginLoading();
+    return { page: await loadPage(location.href, { signal }), endLoading };
+  },
+  show({ page, endLoading }) {
+    keepScroll();
+    const focused = replaceParts(page);
+    endLoading();
+    draw();
+    if (shownList()) {
+      restoreScroll(loadedUrl, shownList());
+    }
+    if (focused && document.activeElement === document.body) {
+      byId(focused)?.focus({ preventScroll: true });
+    }
+  },
+  fail: (error) => showNotice(error.message),
+});
 
-function refresh() {
+/** Load the chosen view again, after what is being loaded or sent. */
+async function refresh() {
   isRefreshDue = true;
-  inTurn(async () => {
-    const isFree = () => !grid.isBusy && !isMoving;
-    if (isRefreshDue && isFree()) {
-      isRefreshDue = false;
-      await load(location.href);
-      if (isFree()) {
-        draw();
-      } else {
-        isRefreshDue = true;
-      }
-    }
-  });
-}
-
-/** Tell what the server has done, and offer to take it back. */
-function showResult({ message, undo }) {
-  const takeBack = () => {
-    inTurn(async () => showResult(await postForm("/calendar/undo", new URLSearchParams({ undo }))));
-  };
-  showNotice(message, undo ? takeBack : undefined);
-  refresh();
-}
-
-async function openPanel(url) {
-  try {
-    const content = (await fetchPage(url)).querySelector("[data-panel]");
-    if (!content) {
-      location.assign(url);
-      return;
-    }
-    hideNotice();
-    panel.replaceChildren(content);
-    if (!panel.open) {
-      panel.showModal();
-    }
-    enhance(content, url, (result) => {
-      panel.close();
-      showResult(result);
-    });
-  } catch (error) {
-    panel.close();
-    showNotice(error.message);
-    refresh();
+  await navigation.settled;
+  if (isRefreshDue && !isSending()) {
+    isRefreshDue = false;
+    navigation.go(location.href, { replace: true });
   }
 }
 
 /** Ask which events of a series are meant. Return "" if the user cancels. */
-function askScope() {
-  scopeDialog.returnValue = "";
-  scopeDialog.showModal();
-  return new Promise((resolve) => scopeDialog.addEventListener("close", () => resolve(scopeDialog.returnValue), { once: true }));
+async function scopeOf(event) {
+  if (!event.repeats) {
+    return "all";
+  }
+  const dialog = byId("scope");
+  isAsking = true;
+  dialog.returnValue = "";
+  dialog.showModal();
+  await new Promise((resolve) => dialog.addEventListener("close", resolve, { once: true }));
+  isAsking = false;
+  return dialog.returnValue;
 }
 
-function move(event, times) {
-  isMoving = true;
-  inTurn(async () => {
-    try {
-      const hasMoved = times.start !== event.start || times.end !== event.end;
-      const scope = hasMoved && (event.repeats ? await askScope() : "all");
-      if (scope) {
-        const etag = etags.get(event.etag) ?? event.etag;
-        const result = await postForm(event.moveUrl, new URLSearchParams({ ...times, scope, etag }));
-        if (!event.repeats) {
-          etags.set(event.etag, result.etag);
-        }
-        showResult(result);
-      }
-    } finally {
-      isMoving = false;
-      refresh();
-    }
+async function move(event, times) {
+  const scope = (times.start !== event.start || times.end !== event.end) && (await scopeOf(event));
+  if (!scope) {
+    draw();
+    return;
+  }
+  perform({
+    effects: [[event.url, event, { ...event, ...times }]],
+    send: () => postForm(event.moveUrl, new URLSearchParams({ ...times, scope, etag: etagOf(event) })),
+    text: "Event moved",
+    canUndo: true,
+    // Moving more of a series changes the addresses of its events.
+    etag: event.repeats && scope !== "this" ? "" : event.etag,
   });
 }
 
-const grid = new Grid(document.getElementById("grid"), {
-  open: (event) => openPanel(event.url),
+async function remove(event) {
+  const scope = await scopeOf(event);
+  if (scope) {
+    perform({
+      effects: deletionOf(event.url, scope, shownEvents()),
+      send: () => postForm(pathOf(event.url, "delete"), new URLSearchParams({ scope, etag: etagOf(event) })),
+      text: "Event deleted",
+      canUndo: true,
+    });
+  }
+}
+
+const calendarOf = (box) => box.form.getAttribute("action").replace(/\/visibility$/, "");
+
+function setShown(box) {
+  const isShown = box.checked;
+  const body = new URLSearchParams({ is_shown: isShown ? "on" : "" });
+  perform({
+    effects: [[calendarOf(box), { isShown: !isShown }, { isShown }]],
+    send: () => postForm(box.form.action, body),
+    text: isShown ? "Calendar shown" : "Calendar hidden",
+  });
+}
+
+const closeList = () => document.querySelector("#calendars:popover-open")?.hidePopover();
+
+const panel = new Panel(byId("panel"), {
+  submit: ({ form, body, send }) => perform({ ...changeOfForm(form, body, shownEvents(), state.zone), send }),
+  closed: () => grid.restoreFocus(),
+  missed: refresh,
+});
+
+const smallMonth = new SmallMonth(byId("small-month"), (date) => {
+  const { view } = chosen();
+  closeList();
+  navigation.go(addressOf({ view: view === "tasks" ? "day" : view, date }));
+});
+
+const grid = new Grid(byId("grid"), {
+  open: (event) => panel.open(event.url, event.title),
+  edit: (event) => panel.open(pathOf(event.url, "edit"), "Edit event"),
   create({ start, end = "", allDay }) {
     // On a phone, the days of a month are too small to show their events.
-    if (!end && state().view === "month" && matchMedia("(max-width: 44rem)").matches) {
-      go(() => `/calendar?view=day&date=${start.slice(0, 10)}`);
+    if (!end && chosen().view === "month" && matchMedia("(max-width: 44rem)").matches) {
+      navigation.go(addressOf({ view: "day", date: start.slice(0, 10) }));
     } else {
-      openPanel(`/calendar/new?${new URLSearchParams({ start, end, all_day: allDay ? "on" : "" })}`);
+      panel.open(`/calendar/new?${new URLSearchParams({ start, end, all_day: allDay ? "on" : "" })}`, "New event");
     }
   },
   move,
+  remove,
   announce: showNotice,
   titled: setTitle,
-  rested: () => isRefreshDue && refresh(),
+  rested: draw,
 });
 
 document.addEventListener("click", (event) => {
-  const link = event.target.closest("a[data-go], a[data-open], #panel a[data-close]");
-  if (event.target === panel && !panel.querySelector("[data-event-form]")) {
-    panel.close();
-  } else if (event.target.closest("[data-open-shortcuts]")) {
-    document.getElementById("shortcuts").showModal();
-  } else if (link && !event.ctrlKey && !event.metaKey && !event.shiftKey) {
+  const link = event.target.closest("a[data-open]");
+  if (event.target.closest("[data-open-shortcuts]")) {
+    byId("shortcuts").showModal();
+  } else if (link && isPlainClick(event)) {
     event.preventDefault();
-    if ("go" in link.dataset) {
-      go(() => (document.getElementById(link.id) ?? link).href);
-    } else if ("open" in link.dataset) {
-      document.querySelector("#calendars:popover-open")?.hidePopover();
-      openPanel(link.href);
-    } else {
-      panel.close();
-    }
+    closeList();
+    panel.open(link.href, link.ariaLabel ?? (link.querySelector(".title") ?? link).textContent);
   }
 });
 
 document.addEventListener("change", ({ target }) => {
   if (target.id === "date" && target.validity.valid && target.value) {
-    go(() => `/calendar?view=${state().view}&date=${target.value}`);
+    navigation.go(addressOf({ view: chosen().view === "tasks" ? "day" : chosen().view, date: target.value }));
   } else if (target.matches("[data-color]")) {
-    const fields = new URLSearchParams({ is_shown: target.checked ? "on" : "" });
-    sources.delete("calendar-list");
-    inTurn(() => request(target.form.action, { method: "POST", body: fields }));
+    setShown(target);
+  }
+});
+
+const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", s: "view-tasks", c: "new-event", "?": "keys" };
+
+document.addEventListener("keydown", (event) => {
+  if (!isTyping(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, event.key)) {
+    event.preventDefault();
+    if (event.key === "c" && chosen().view === "tasks") {
+      byId("task-name").focus();
+    } else {
+      byId(KEYS[event.key]).click();
+    }
+  }
+});
+
+changes.addEventListener("expected", draw);
+changes.addEventListener("answered", refresh);
+document.addEventListener("visibilitychange", () => {
+  remember();
+  if (document.hidden) {
+    keepScroll();
+  } else {
     refresh();
   }
 });
 
-const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", c: "new-event", "?": "keys" };
-
-document.addEventListener("keydown", (event) => {
-  const isTyping = event.target.closest?.("input:not([type='checkbox']), textarea, select") || document.querySelector("dialog[open]");
-  if (!isTyping && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, event.key)) {
-    event.preventDefault();
-    document.getElementById(KEYS[event.key]).click();
-  }
-});
-
-panel.addEventListener("close", () => grid.restoreFocus());
-document.addEventListener("visibilitychange", () => document.hidden || refresh());
-addEventListener("popstate", () => go(() => location.href, "replaceState"));
-
+completeAddress(state);
+loadedUrl = location.href;
+remember();
 draw();
+if (shownList()) {
+  restoreScroll(loadedUrl, shownList());
+}
 const waiting = takeResult();
 if (waiting) {
   showResult(waiting);
-} else if (!document.querySelector('meta[name="time-zone"]').content && state().zone !== new Intl.DateTimeFormat().resolvedOptions().timeZone) {
+} else if (!document.querySelector('meta[name="time-zone"]').content && state.zone !== new Intl.DateTimeFormat().resolvedOptions().timeZone) {
   // The server learns the browser's zone only from the first page.
   refresh();
 }
-const catchUp = (version) => version !== state().version && refresh();
-subscribe("calendars", { cursor: state().version, onEvent: ({ version }) => catchUp(version), onPosition: catchUp });
+const catchUp = (version) => version !== state.version && refresh();
+subscribe("calendars", { cursor: state.version, onEvent: ({ version }) => catchUp(version), onPosition: catchUp });

@@ -43,3 +43,20 @@ export function firstWeekday() {
   const week = locale.getWeekInfo?.() ?? locale.weekInfo;
   return week ? week.firstDay % 7 : Number(!["US", "CA", "BR", "JP"].includes(locale.maximize().region));
 }
+
+/** Days are written as 2027-01-31. */
+export function addDays(day, count) {
+  return later(`${day}T00:00`, count * DAY_MINUTES).slice(0, 10);
+}
+
+/** The result is the last day of its month if that is too short. */
+export function addMonths(day, count) {
+  const date = asUtc(`${day}T00:00`);
+  date.setUTCMonth(date.getUTCMonth() + count + 1, 0);
+  date.setUTCDate(Math.min(date.getUTCDate(), Number(day.slice(8))));
+  return date.toISOString().slice(0, 10);
+}
+
+export function startOfWeek(day) {
+  return addDays(day, -((weekdayOf(`${day}T00:00`) - firstWeekday() + 7) % 7));
+}

@@ -1,20 +1,13 @@
 // What is typed into the form of an event stays in the tab until it is saved or cancelled.
 
 const TIMES = ["start_date", "start_time", "end_date", "end_time", "all_day", "days", "opened"];
-const finished = new WeakSet(); // forms that are saved or cancelled
+const sending = new Set(); // the keys of the drafts that are on their way to the server
 
 /** New events share one draft, so that it is found again at whatever time the user clicks. A prefilled form has its own. */
 function keyOf(url) {
   const { pathname, search, searchParams } = new URL(url, location.href);
   const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees"].some((name) => searchParams.has(name));
   return `calendar-draft:${pathname}${isBlank ? "" : search}`;
-}
-
-export function forgetDraft(form, url) {
-  if (form) {
-    finished.add(form);
-    sessionStorage.removeItem(keyOf(url));
-  }
 }
 
 /** A draft also has the values on which it is based, so the server notices what others have changed since. */
@@ -37,25 +30,45 @@ function restore(form, draft, skipped) {
   }
 }
 
+/** Call `submit()` of the result when the form is sent, and what that returns with whether it was saved. */
 export function keepDraft(form, url) {
   const key = keyOf(url);
   const save = () => sessionStorage.setItem(key, new URLSearchParams(new FormData(form)));
   const note = form.querySelector("[data-restored]");
   if ("isRefused" in form.dataset) {
     save();
-  } else if (sessionStorage.getItem(key)) {
+  } else if (sessionStorage.getItem(key) && !sending.has(key)) {
     const hasChosenTime = new URL(url, location.href).searchParams.has("start");
     restore(form, new URLSearchParams(sessionStorage.getItem(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
     note.hidden = false;
   }
   // The field for people also reports input when it turns its first text into chips.
   let isTouched = false;
+  let isFinished = false;
   for (const kind of ["click", "keydown", "input"]) {
     form.addEventListener(kind, (event) => (isTouched ||= event.isTrusted), true);
   }
   // After the listeners that adjust other fields
-  form.addEventListener("input", () => setTimeout(() => isTouched && form.isConnected && !finished.has(form) && save()));
+  form.addEventListener("input", () => setTimeout(() => isTouched && form.isConnected && !isFinished && save()));
   for (const link of form.querySelectorAll("[data-discard]")) {
-    link.addEventListener("click", () => forgetDraft(form, url));
+    link.addEventListener("click", () => {
+      isFinished = true;
+      sessionStorage.removeItem(key);
+    });
   }
+  function submit() {
+    save();
+    const sent = sessionStorage.getItem(key);
+    isFinished = true;
+    sending.add(key);
+    return (isSaved) => {
+      isFinished = isSaved;
+      sending.delete(key);
+      // The user may have begun the next event meanwhile.
+      if (isSaved && sessionStorage.getItem(key) === sent) {
+        sessionStorage.removeItem(key);
+      }
+    };
+  }
+  return { submit };
 }

@@ -2,6 +2,7 @@
 
 import { request } from "../http.js";
 import { clockText, later, minutesBetween, weekdayOf } from "./dates.js";
+import { editLinks } from "./event-links.js";
 
 const WEEKDAYS = ["SU", "MO", "TU", "WE", "TH", "FR", "SA"];
 const ORDINALS = ["first", "second", "third", "fourth", "last"];
@@ -59,12 +60,28 @@ function showFreeTimes(form, place) {
       html = await request("/calendar/free-times", { method: "POST", body }).then((response) => response.text(), () => "");
     }
     if (question === asked) {
+      // A button that is replaced would take the focus with it.
+      if (place.contains(document.activeElement)) {
+        place.focus({ preventScroll: true });
+      }
       place.innerHTML = html;
+      for (const button of place.querySelectorAll("[data-start]")) {
+        button.textContent = clockText(button.dataset.start, { weekday: "short", day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
+      }
     }
   }
   form.addEventListener("input", () => {
     clearTimeout(timer);
     timer = setTimeout(ask, PAUSE_MS);
+  });
+  place.addEventListener("click", ({ target }) => {
+    const times = target.closest("[data-start]")?.dataset;
+    if (times) {
+      [form.elements.start_date.value, form.elements.start_time.value] = times.start.split("T");
+      form.elements.start_time.dispatchEvent(new Event("input", { bubbles: true }));
+      [form.elements.end_date.value, form.elements.end_time.value] = times.end.split("T");
+      ask();
+    }
   });
   ask();
 }
@@ -79,10 +96,11 @@ function widenScope(form) {
   });
 }
 
-export function assist(form) {
+export function assist(form, showProblem) {
   widenScope(form);
   if (form.elements.start_date) {
     followStart(form);
+    editLinks(form, showProblem);
   }
   const place = form.querySelector("[data-free-times]");
   if (place) {

@@ -1,8 +1,27 @@
-// An event or its form as a page of its own.
+// An event, a task or a form as a page of its own.
 
 import { enhance, leaveResult } from "./forms.js";
 
-enhance(document.querySelector("[data-panel]"), location.href, (result) => {
-  leaveResult(result);
-  location.assign(result.url);
-});
+const url = location.href;
+
+function show(content) {
+  enhance(content, url, async ({ send, again }) => {
+    try {
+      const result = await send();
+      leaveResult(result);
+      location.assign(result.url);
+    } catch {
+      if (again() !== content) {
+        content.replaceWith(again());
+      }
+      show(again());
+    }
+  });
+}
+
+show(document.querySelector("[data-panel]"));
+// What is copied from the address bar should work for others, too.
+const link = document.querySelector("[data-copy-link]");
+if (link) {
+  history.replaceState(null, "", link.href);
+}

@@ -2,11 +2,12 @@
 // nothing that was typed is lost if the server cannot be reached.
 
 import { fetchWatched, repeating, RequestFailed } from "../http.js";
-import { localizeTimes } from "../times.js";
-import { forgetDraft, keepDraft } from "./drafts.js";
+import { isPlainClick, parsePage } from "../navigation.js";
+import { keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
 
 const RESULT = "calendar-result";
+const prepared = new WeakSet();
 
 /** Return what an event's own page has left for the calendar to tell, or null. */
 export function takeResult() {
@@ -27,8 +28,7 @@ function showProblem(content, text) {
 }
 
 /** Return the result of a form, or the content with which the server asks again. Throws an Error with a message for the user. */
-async function send(form, submitter) {
-  const body = new URLSearchParams(new FormData(form, submitter));
+async function send(form, body) {
   const isRepeatable = body.get("uid") === ""; // All attempts to create an event have the same nonce.
   const attempt = async () => {
     const answer = await fetchWatched(form.action, { method: "POST", body, headers: { accept: "application/json" }, isRepeatable });
@@ -47,44 +47,78 @@ async function send(form, submitter) {
     }
     return { result };
   }
-  const again = new DOMParser().parseFromString(await response.text(), "text/html").querySelector("[data-panel]");
+  const again = parsePage(await response.text()).querySelector("[data-panel]");
   if (!again) {
     throw new Error(`The server responded with status ${response.status}. Please try again.`);
   }
   return { again };
 }
 
-/** Prepare the element `[data-panel]` from the address `url`. `onDone` gets the result of its form. */
-export function enhance(content, url, onDone) {
-  localizeTimes(content);
-  const eventForm = content.querySelector("[data-event-form]");
-  if (eventForm) {
-    keepDraft(eventForm, url);
-    assist(eventForm);
+async function copyLink(event) {
+  const link = event.target.closest("[data-copy-link]");
+  // Without the clipboard, the link leads to a page whose address can be copied.
+  if (link && navigator.clipboard && isPlainClick(event)) {
+    event.preventDefault();
+    await navigator.clipboard.writeText(link.href);
+    link.nextElementSibling.textContent = "Link copied";
   }
-  (content.querySelector(".problem") ? content.querySelector("h1") : content.querySelector("[autofocus]"))?.focus();
-  // A long event is read from its title, although this button is at its end.
-  content.querySelector("[data-focus]")?.focus({ preventScroll: true });
+}
+
+function prepare(content, url, onSubmit) {
+  const edited = content.querySelector("[data-event-form], [data-task-form]");
+  const draft = edited && keepDraft(edited, url);
+  if (edited?.matches("[data-event-form]")) {
+    assist(edited, (text) => showProblem(content, text));
+  }
+  content.addEventListener("click", copyLink);
   let isSending = false;
-  content.addEventListener("submit", async (event) => {
+  content.addEventListener("submit", (event) => {
     event.preventDefault();
     if (isSending) {
       return;
     }
     isSending = true;
-    try {
-      const { result, again } = await send(event.target, event.submitter);
-      if (again) {
-        content.replaceWith(again);
-        enhance(again, url, onDone);
-      } else {
-        forgetDraft(eventForm, url);
-        onDone(result);
+    const form = event.target;
+    const body = new URLSearchParams(new FormData(form, event.submitter));
+    const endDraft = draft?.submit();
+    let again = null;
+    async function sendOnce() {
+      try {
+        const answer = await send(form, body);
+        again = answer.again ?? null;
+        if (again) {
+          throw new Error(again.querySelector(".problem")?.textContent);
+        }
+        return answer.result;
+      } catch (error) {
+        if (!again) {
+          showProblem((again = content), error.message);
+        }
+        throw error;
+      } finally {
+        isSending = false;
+        endDraft?.(!again);
       }
-    } catch (error) {
-      showProblem(content, error.message);
-    } finally {
-      isSending = false;
     }
+    onSubmit({ form, body, send: sendOnce, again: () => again });
   });
+}
+
+/**
+ * Prepare the element `[data-panel]` from the address `url`, once it is in the page.
+ *
+ * `onSubmit` gets `form`, its `body` and `send()`, which returns the server's result. If that throws, `again()` is the
+ * element to show, with the problem and what the user has typed.
+ */
+export function enhance(content, url, onSubmit) {
+  if (!prepared.has(content)) {
+    prepared.add(content);
+    prepare(content, url, onSubmit);
+  }
+  content.querySelector(content.querySelector(".problem") ? "h1" : "[autofocus]")?.focus();
+  // A long event is read from its title, although this button is at its end.
+  content.querySelector("[data-focus]")?.focus({ preventScroll: true });
+  if (!content.contains(document.activeElement) && content.closest("dialog")) {
+    content.querySelector("h1").focus();
+  }
 }

@@ -1,9 +1,11 @@
 // The grids of a month, a week and a day, which the library EventCalendar draws.
 
+import { restoreScroll, saveScroll } from "../navigation.js";
 import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
 
 const VIEWS = { month: "dayGridMonth", week: "timeGridWeek", day: "timeGridDay" };
 const STEP_MINUTES = 15;
+const HOURS = "calendar-hours"; // the key of the scroll position
 const narrow = matchMedia("(max-width: 44rem)");
 
 function element(name, className, text) {
@@ -30,7 +32,6 @@ function dayHeader(date) {
   const clock = clockOf(date);
   const link = element("a", "", `${clockText(clock, { weekday: narrow.matches ? "narrow" : "short" })} `);
   link.href = `/calendar?view=day&date=${clock.slice(0, 10)}`;
-  link.dataset.go = "";
   link.append(element("b", "", date.getDate()));
   return { domNodes: [link] };
 }
@@ -61,6 +62,14 @@ function correctRoles(root) {
   }
   root.querySelectorAll(":is(time, span)[aria-label]").forEach((part) => part.removeAttribute("aria-label"));
   root.querySelectorAll('.ec:is([role="table"], [role="list"])').forEach((part) => part.removeAttribute("role"));
+  // An <article> cannot be a button. Its listeners also get the clicks and keys of its body.
+  for (const event of root.querySelectorAll('article.ec-event:not([role="none"])')) {
+    if (event.role === "button" && !event.matches(".unsaved")) {
+      Object.assign(event.querySelector(".ec-event-body"), { role: "button", tabIndex: 0 });
+    }
+    event.role = "none";
+    event.removeAttribute("tabindex");
+  }
   root.querySelector(".ec-time-grid .ec-main:not([tabindex])")?.setAttribute("tabindex", "0");
 }
 
@@ -80,17 +89,20 @@ export class Grid {
   #library = null;
   #shown = {};
   #events = new Map();
+  #drawnEvents = ""; // as JSON; empty if the user has moved one since
+  #isScrolling = false;
   #isDragging = false;
   #nudged = null; // the event that keys have moved, with its new times, until Shift is released
   #focused = ""; // the id of the event that gets the focus when it is drawn again
 
-  /** `actions`: open(event), create(times), move(event, times), announce(text), titled(text) and rested(). */
+  /** `actions`: open, edit and remove(event), create(times), move(event, times), announce(text), titled(text) and rested(). */
   constructor(root, actions) {
     this.#root = root;
     this.#actions = actions;
     new MutationObserver(() => this.#drawn()).observe(root, { childList: true, subtree: true });
     root.addEventListener("keydown", (event) => this.#pressed(event));
     addEventListener("keyup", ({ key }) => key === "Shift" && this.#drop());
+    addEventListener("pagehide", () => this.#saveHours());
     addEventListener("blur", () => this.#drop());
     addEventListener("pointerdown", () => (this.#focused = ""));
     addEventListener("pointercancel", () => this.#rest());
@@ -108,6 +120,8 @@ export class Grid {
 
   /** `offset` is that of the reader's zone from UTC now, such as +01:00. Without a grid for `view`, nothing is shown. */
   show({ view, date, offset, events }) {
+    const isSamePlace = view === this.#shown.view && date === this.#shown.date;
+    this.#saveHours();
     this.#root.hidden = !(view in VIEWS);
     // The library shifts its events and its date when the zone changes.
     if (this.#library && (this.#root.hidden || offset !== this.#shown.offset)) {
@@ -121,23 +135,50 @@ export class Grid {
     const options = { view: VIEWS[view], date, events: events.map(forLibrary) };
     if (!this.#library) {
       this.#library = globalThis.EventCalendar.create(this.#root, { ...this.#options(), ...options, timeZone: offset });
-    } else {
-      // Setting the same view or date again would scroll to the morning.
-      const names = view === this.#shown.view && date === this.#shown.date ? ["events"] : Object.keys(options);
-      names.forEach((name) => this.#library.setOption(name, options[name]));
+      this.#restoreHours();
+    } else if (!isSamePlace) {
+      Object.entries(options).forEach(([name, value]) => this.#library.setOption(name, value));
+      this.#restoreHours();
+    } else if (JSON.stringify(events) !== this.#drawnEvents) {
+      this.#library.setOption("events", options.events);
     }
     this.#shown = { view, date, offset };
+    this.#drawnEvents = JSON.stringify(events);
   }
 
   /** Give the focus back to the event that had it. */
   restoreFocus() {
     if (this.#focused && document.activeElement === document.body) {
-      this.#root.querySelector(`[data-event="${this.#focused}"]`)?.closest(".ec-event").focus();
+      this.#root.querySelector(`[data-event="${this.#focused}"]`)?.closest(".ec-event-body").focus();
     }
   }
 
+  #saveHours() {
+    const hours = this.#root.querySelector(".ec-time-grid .ec-main");
+    if (hours && !this.#isScrolling) {
+      saveScroll(HOURS, hours);
+    }
+  }
+
+  /** The library scrolls to the morning whenever its days change. That position stays only if none is stored. */
+  #restoreHours() {
+    this.#isScrolling = true;
+    requestAnimationFrame(() => {
+      const hours = this.#root.querySelector(".ec-time-grid .ec-main");
+      this.#isScrolling = false;
+      if (hours) {
+        const morning = hours.scrollTop;
+        restoreScroll(HOURS, hours);
+        hours.scrollTop ||= morning;
+      }
+    });
+  }
+
   #options() {
-    const moved = ({ event }) => this.#actions.move(event.extendedProps, { start: clockOf(event.start), end: clockOf(event.end) });
+    const moved = ({ event }) => {
+      this.#drawnEvents = "";
+      this.#actions.move(event.extendedProps, { start: clockOf(event.start), end: clockOf(event.end) });
+    };
     const begin = () => (this.#isDragging = true);
     const end = () => setTimeout(() => this.#rest());
     const columns = { dayHeaderFormat: dayHeader, slotLabelFormat: { hour: "numeric" } };
@@ -193,11 +234,15 @@ export class Grid {
       this.#nudged = null;
       this.#actions.announce("Not moved");
       this.#actions.rested();
+    } else if (event?.canMove && !this.#nudged && !press.ctrlKey && !press.metaKey && ["e", "Delete", "Backspace"].includes(press.key)) {
+      press.preventDefault();
+      this.#actions[press.key === "e" ? "edit" : "remove"](event);
     } else if (event?.canMove && press.shiftKey && press.key.startsWith("Arrow")) {
       press.preventDefault();
       const times = afterKey(this.#nudged ?? event, press, this.#shown.view);
       if (times) {
         this.#nudged = { ...event, ...times };
+        this.#drawnEvents = "";
         this.#library.updateEvent(forLibrary(this.#nudged));
         this.#actions.announce(spanText(this.#nudged));
       }

@@ -122,6 +122,8 @@ def _add_event(world, thing):
     world.define(thing, event=f"{thing.name}.ics", uid=thing.name)
     privacy = "CLASS:PRIVATE" if thing is PRIVATE else "CLASS:PUBLIC"
     world.make(thing, f"PUT {DAV}/$event {event(thing.name, privacy, title='$word $secret')}")
+    task = event("task-$uid", privacy, title="$word $secret", kind="VTODO").replace("DTEND", "DUE")
+    world.make(thing, f"PUT {DAV}/task-$event {task}")
     form = world.make(thing, f"GET {PAGE}/edit/$event").find('name="opened" value="([^"]+)"')
     etag = world.make(thing, f"GET {API}/events/$event").json["etag"]
     # Without the secret, which the answer to a refused form would repeat.
@@ -174,6 +176,9 @@ EVENTS = [
     sees(f"REPORT {DAV} ({QUERY}|{MULTIGET}|{sync(DATA)})", READ),
     sees("GET /public/calendars/$my_link(|.ics)", VISIT),
     finds("event"),
+    sees(f"GET (/calendar?view=tasks|{PAGE}/tasks/task-$event)", READ),
+    changes(f"POST {PAGE}/tasks/task-$event opened={{}}&title=New", EDIT),
+    changes(f"POST {PAGE}/tick/task-$event is_done=on", EDIT),
     does(f"POST {PAGE}/reminders/$event reminder=10", READ),
     sees(f"GET {PAGE}/edit/$event", EDIT),
     changes(f"POST {PAGE}/edit/$event opened=$opened&{FORM}", EDIT),
@@ -194,6 +199,8 @@ CALENDAR = [
     does(f"POST {PAGE}/visibility", SEE_TIMES),
     does(f"POST {PAGE}/reminders reminder=10", READ),
     changes(f"POST /calendar/new opened=$opened&{FORM}", EDIT),
+    does("GET /calendar/event?uid=$uid", SEE_TIMES),
+    changes("POST /calendar/tasks calendar=$key&title=New", EDIT),
     changes(f"POST /calendar/undo undo={UNDO}", EDIT),
     changes(f"POST /calendar/import multipart calendar=$key&file={event('new')}", EDIT),
     changes(f"POST /api/v1/calendar-imports?calendar=$key {event('new')}", EDIT),
@@ -230,7 +237,8 @@ PROPOSALS = [
     changes(f"POST {PAGE}/proposal/asked.ics proposal=$proposal&decision=(accept|decline)", EDIT),
 ]
 HOME = [
-    does("GET /calendar/(new|add|import|rooms|subscriptions)", USERS),
+    does("GET /calendar/(new|add|import|rooms|subscriptions|preferences)", USERS),
+    does("POST /calendar/preferences work_start=08:00&work_end=16:00&work_days=0", USERS),
     does(f"GET /api/v1/(rooms|busy-times/owner@penncloud?{DAYS})", USERS),
     does(f"POST /calendar/free-times attendees=owner&{WHEN}", USERS),
     does(f"POST /calendars/$me/outbox {FREE_BUSY}", USERS),

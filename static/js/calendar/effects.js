@@ -1,0 +1,69 @@
+// What the page expects of an action, for `perform` of changes.js. The server's next view has the rest, such as repetitions.
+
+import { addDays } from "./dates.js";
+
+/** Return the address of another action on the same event or task, such as "delete". */
+export function pathOf(url, action) {
+  return url.replace(/^(\/calendar\/[^/]+)\/[^/]+/, `$1/${action}`);
+}
+
+/** Return those of `events` that an action on the occurrence at `url` is for. */
+function within(url, scope, events) {
+  const [path, key = ""] = url.split("?at=");
+  return events.filter((event) => {
+    const [otherPath, otherKey = ""] = event.url.split("?at=");
+    return otherPath === path && (scope === "this" ? otherKey === key : scope !== "following" || otherKey >= key);
+  });
+}
+
+export function deletionOf(url, scope, events) {
+  return within(url, scope, events).map((event) => [event.url, event, null]);
+}
+
+/** Return the times of a form on the reader's clock, or null if only the server can tell them. */
+function timesOf(body, zone) {
+  const [first, last] = [body.get("start_date"), body.get("end_date")];
+  if (body.has("all_day")) {
+    return first <= last ? { start: `${first}T00:00`, end: `${addDays(last, 1)}T00:00`, allDay: true } : null;
+  }
+  const times = { start: `${first}T${body.get("start_time")}`, end: `${last}T${body.get("end_time")}`, allDay: false };
+  const isComplete = body.get("start_time") && body.get("end_time") && times.start <= times.end;
+  return isComplete && body.get("zone").replaceAll(" ", "_") === zone ? times : null;
+}
+
+function saving(url, body, events, zone) {
+  const texts = body.has("title") && { title: body.get("title").trim() || "(no title)", place: body.get("place") };
+  const times = texts && timesOf(body, zone);
+  if (body.get("uid") === "") {
+    const id = body.get("nonce");
+    const color = document.getElementById(`show-${encodeURIComponent(body.get("calendar"))}`)?.dataset.color;
+    const event = { id, url: id, color, note: "", state: "unsaved", ...texts, ...times };
+    return { text: "Event created", effects: times ? [[id, null, event]] : [] };
+  }
+  const [event] = within(url, "this", events);
+  const effects = event ? [[url, event, { ...event, ...texts, ...times }]] : [];
+  return { text: "Event saved", effects, etag: event?.repeats ? "" : event?.etag };
+}
+
+/** Return the options of `perform` for a form of the dialog. */
+export function changeOfForm(form, body, events, zone) {
+  const action = form.getAttribute("action");
+  const [url, task] = [pathOf(action, "events"), pathOf(action, "tasks")];
+  const scope = body.get("scope") ?? "all";
+  switch (form.dataset.change) {
+    case "save":
+      return { ...saving(url, body, events, zone), canUndo: true };
+    case "delete":
+      return { text: "Event deleted", effects: deletionOf(url, scope, events), canUndo: true };
+    case "answer": {
+      const state = body.get("answer") === "DECLINED" ? "declined" : "";
+      return { text: "Answer sent", effects: within(url, scope, events).map((event) => [event.url, event, { ...event, state }]) };
+    }
+    case "save-task":
+      return { text: "Task saved", effects: [[task, { title: JSON.parse(body.get("opened")).title }, { title: body.get("title") }]], canUndo: true };
+    case "delete-task":
+      return { text: "Task deleted", effects: [[task, {}, null]], canUndo: true };
+    default:
+      return { text: "Saving…" };
+  }
+}

@@ -1,0 +1,181 @@
+"""Moving around in the calendar on a slow network, tasks, and the helps of the form of an event."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.journeys.browser import PHONE, wait_for
+from tests.journeys.journey import Journey
+
+WEEK = "/calendar?view=week&date=2037-03-04"
+# The titles that end within a letter or a line.
+CUT_TITLES = """() => [...document.querySelectorAll(".ec-event .title")].filter((title) => {
+  const lines = title.getBoundingClientRect().height / parseFloat(getComputedStyle(title).lineHeight);
+  return title.scrollWidth > title.clientWidth || Math.abs(lines - Math.round(lines)) > 0.05;
+}).map((title) => title.textContent)"""
+
+
+class CalendarCase(Journey):
+    def store(self, visitor, title, *lines, kind="VEVENT"):
+        """Import an event or a task."""
+        page = visitor.page
+        if "/calendar" not in page.url:
+            page.goto(self.origin(visitor) + WEEK)
+        inner = f"BEGIN:{kind}", f"UID:{title}", f"SUMMARY:{title}", *lines, f"END:{kind}"
+        text = "\r\n".join(("BEGIN:VCALENDAR", "VERSION:2.0", *inner, "END:VCALENDAR", ""))
+        file = {"name": "a.ics", "mimeType": "text/calendar", "buffer": text.encode()}
+        csrf = page.locator("meta[name=csrf]").get_attribute("content")
+        fields = {"csrf": csrf, "calendar": "default", "file": file}
+        answer = page.request.post(self.origin(visitor) + "/calendar/import", multipart=fields)
+        self.assertTrue(answer.ok)
+
+    def exported(self, visitor):
+        return visitor.page.request.get(self.origin(visitor) + "/calendar/default/export").text()
+
+    def wait_until_stored(self, visitor, text):
+        wait_for(visitor.page, lambda: text in self.exported(visitor), text)
+
+    def hold(self, page, pattern):
+        """Keep requests from the server. Return the list that gets their routes."""
+        held = []
+        page.route(pattern, lambda route, _request: held.append(route))
+        return held
+
+
+class MovingJourney(CalendarCase):
+    def test_keys_act_on_what_is_chosen_and_the_place_is_kept(self):
+        visitor = self.new_user("mona.moves")
+        page, keys = visitor.page, visitor.page.keyboard
+        self.store(visitor, "Far", "DTSTART:20370318T100000", "DURATION:PT1H")
+        self.store(visitor, "Near", "DTSTART:20370304T100000", "DURATION:PT1H")
+        far, near = (page.get_by_role("button", name=x) for x in ("Far", "Near"))
+        expect(near).to_be_visible()
+        visitor.slow_down()
+        page.evaluate("window.isSamePage = true")
+        hours = page.locator(".ec-main")
+        hours.evaluate("(element) => { element.scrollTop = 450; }")
+
+        keys.type("jjcDinner with Jack\n")
+        expect(page.get_by_role("button", name="Dinner with Jack")).to_contain_text("Mar 18")
+        self.wait_until_stored(visitor, "SUMMARY:Dinner with Jack")
+        expect(far).to_be_visible()
+        expect(hours).to_have_js_property("scrollTop", 450)
+        page.go_back()
+        page.go_back()
+        expect(near).to_be_visible()
+
+        page.get_by_role("button", name="Wednesday, March 4, 2037").focus()
+        for key in ("ArrowDown", "ArrowDown", "Enter", "d"):
+            keys.press(key)
+        expect(page.locator("#period")).to_have_text("March 18, 2037")
+        expect(far).to_be_visible()
+        self.assertTrue(page.evaluate("window.isSamePage"))
+        page.locator(".apps").get_by_role("link", name="Contacts").click()
+        page.locator(".apps").get_by_role("link", name="Calendar").click()
+        expect(page.locator("#period")).to_have_text("March 18, 2037")
+
+    def test_changes_show_at_once_and_are_taken_back(self):
+        visitor = self.new_user("ulla.undoes")
+        page = visitor.page
+        title = "Wednesday seminar on microbiology"
+        self.store(visitor, title, "DTSTART:20370304T100000", "DURATION:PT50M")
+        event = page.get_by_role("button", name=title)
+        expect(event).to_be_visible()
+        self.assertEqual(page.locator("article[role=button]").count(), 0)
+        visitor.slow_down()
+
+        held = self.hold(page, "**/delete/**")
+        event.press("Delete")
+        expect(event).to_be_hidden()
+        with visitor.ignoring("409"):
+            refusal = {"error": "It has changed."}
+            wait_for(page, lambda: held, "the request")[0].fulfill(status=409, json=refusal)
+            expect(page.locator("[data-notice]")).to_contain_text("It has changed.")
+            expect(event).to_be_visible()
+        page.unroute("**/delete/**")
+
+        with page.expect_response("**/calendar/undo") as undone:
+            event.press("Delete")
+            page.keyboard.press("z")
+            expect(event).to_be_visible()
+        self.assertTrue(undone.value.ok)
+        event.focus()
+        for key in ("Shift+ArrowRight", "Shift+ArrowRight"):
+            event.press(key)
+        self.wait_until_stored(visitor, "20370306T100000")
+        expect(page.locator("[data-notice]")).to_contain_text("Event moved")
+        page.keyboard.press("z")
+        self.wait_until_stored(visitor, "20370305T100000")
+
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        for key, view in (("w", ".ec-week-view"), ("m", ".ec-day-grid")):
+            page.keyboard.press(key)
+            expect(page.locator(f"{view} .ec-event .title")).to_be_visible()
+            self.assertEqual(page.evaluate(CUT_TITLES), [])
+
+
+class PlanningJourney(CalendarCase):
+    def test_tasks_are_added_ticked_off_and_edited(self):
+        visitor = self.new_user("tara.ticks")
+        page = visitor.page
+        weekly = "DTSTART;VALUE=DATE:20370304", "DUE;VALUE=DATE:20370304", "RRULE:FREQ=WEEKLY"
+        self.store(visitor, "Plants", *weekly, "X-APPLE-SORT-ORDER:7", kind="VTODO")
+        visitor.slow_down()
+        page.keyboard.type("scMilk\nBread\n")
+        titles = page.locator("#task-list li:visible .title")
+        expect(titles).to_have_count(3)
+        self.check_page(visitor)
+
+        page.get_by_label("Done: Plants").click()
+        expect(page.locator("#task-list .due")).to_contain_text("Mar 11")
+        page.get_by_label("Done: Milk").click()
+        expect(titles).to_have_text(["Plants", "Bread"])
+        with page.expect_response("**/calendar/undo"):
+            page.keyboard.press("z")
+        page.get_by_role("link", name="Bread").click()
+        page.get_by_label("Notes").fill("Rye")
+        self.check_page(visitor)
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_role("link", name="Bread")).to_contain_text("Rye")
+        expect(titles).to_have_count(3)
+        self.assertIn("X-APPLE-SORT-ORDER:7", self.exported(visitor))
+
+    def test_an_event_gets_a_free_time_a_reminder_a_room_and_a_file(self):
+        self.cluster.penncloud("settings", "--meeting-service", "meet.example.org")
+        self.addCleanup(self.cluster.penncloud, "settings", "--meeting-service", "none")
+        visitor, guest = self.new_user("pia.plans"), self.new_user("gus.guest")
+        page = visitor.page
+        self.store(guest, "Doctor", "DTSTART:20370304T090000Z", "DURATION:P1D")
+        page.goto(self.origin(visitor) + "/calendar/preferences")
+        page.get_by_label("Notify me").select_option("15")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        self.check_page(visitor)
+        headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content")}
+        upload = self.origin(visitor) + "/file/content?folder=root&name=agenda.txt&size=3"
+        self.assertTrue(page.request.put(upload, data="Tea", headers=headers).ok)
+
+        def offers_a_call():
+            page.goto(self.origin(visitor) + "/calendar/new?start=2037-03-04T10:00")
+            return page.get_by_role("button", name="Add a video call").count()
+
+        wait_for(page, offers_a_call, "the frontend to read the setting")
+        page.get_by_label("Title").fill("Review")
+        page.get_by_label("Attendees").fill("gus.guest,")
+        expect(page.locator(".free-times .state")).to_have_text(["Free", "Busy"])
+        page.get_by_role("group", name="when all are free").get_by_role("button").first.click()
+        expect(page.locator(".free-times .state")).to_have_text(["Free", "Free"])
+        page.get_by_role("button", name="Add a video call").click()
+        page.get_by_role("button", name="Attach from Files").click()
+        page.get_by_role("checkbox", name="agenda.txt").press("Enter")
+        expect(page.get_by_role("link", name="agenda.txt")).to_be_visible()
+        self.check_page(visitor)
+        page.get_by_role("button", name="Save").click()
+
+        guest.page.get_by_role("button", name="Review").click()
+        join = guest.page.get_by_role("link", name="Join").get_attribute("href")
+        self.assertRegex(join, r"^https://meet\.example\.org/\w{20,}$")
+        file = guest.page.get_by_role("link", name="agenda.txt").get_attribute("href")
+        self.assertEqual(page.request.get(file + "?download=1").text(), "Tea")
+        self.assertIn("TRIGGER:-PT15M", self.exported(visitor))
+        self.check_page(guest)

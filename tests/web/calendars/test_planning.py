@@ -1,0 +1,198 @@
+"""Suggested times, the default reminder, attachments, meeting rooms, and links to events."""
+
+import html
+import json
+import re
+from types import SimpleNamespace
+from urllib.parse import urlsplit
+
+from penncloud.services.calendars.ical.components import unfold
+from tests.services.calendars.case import event
+from tests.web.calendars.test_pages import JSON, MONDAY, PagesCase
+
+HOURS = {"work_start": "09:00", "work_end": "17:00", "work_days": list("01234")}
+ROOM = "https://meet.example.org/abc"
+
+
+class PlanningCase(PagesCase):
+    async def prefer(self, browser=None, **fields):
+        browser = browser or self.browser
+        await browser.get("/calendar/preferences")
+        return await browser.post("/calendar/preferences", HOURS | fields)
+
+    async def stored(self, user="ada"):
+        view = await self.cloud.calendars.open(user)
+        return "".join([unfold(each.data).decode() async for each in view.items()])
+
+    async def page(self, browser=None):
+        browser = browser or self.browser
+        return (await browser.get((await self.events(browser))[0]["url"])).text
+
+    async def change(self, **fields):
+        url = (await self.events())[0]["url"].replace("/events/", "/edit/")
+        return await self.save(await self.form(url), **fields)
+
+
+class SuggestionTests(PlanningCase):
+    async def suggested(self, start="2023-12-01T14:00", **fields):
+        form = await self.form(f"/calendar/new?start={start}")
+        fields = form.fields | {"attendees": "grace"} | fields
+        self.text = (await self.browser.post("/calendar/free-times", fields)).text
+        return re.findall('data-start="2023-([^"]*)"', self.text)
+
+    async def test_they_avoid_attendees_rooms_and_weekends_and_tell_no_titles(self):
+        grace = await self.cloud.calendars.open("grace")
+        await grace.put(
+            "a", event("DTSTART:20231201T130000Z", "DTEND:20231201T144000Z", "SUMMARY:Doctor")
+        )
+        await self.admin.call("PUT", "/rooms/hall", {"title": "Hall"})
+        [room] = [each.address for each in await self.cloud.scheduling.rooms.all()]
+        await self.create(rooms=[room], is_free="on")
+        times = await self.suggested(rooms=[room])
+        self.assertEqual(times, ["12-01T15:45", "12-04T10:00", "12-04T11:00", "12-05T09:00"])
+        self.assertIn("when all are free", self.text)
+        self.assertNotIn("Doctor", self.text)
+
+    async def test_they_are_in_the_future_and_in_the_chosen_hours(self):
+        await self.prefer(work_start="07:30", work_end="08:30", work_days=["6"])
+        times = await self.suggested("2023-01-02T10:00", attendees="grace, eve@far.example")
+        self.assertEqual(times, ["11-19T07:30", "11-26T07:30", "12-03T07:30", "12-10T07:30"])
+        self.assertNotIn("all are free", self.text)
+        self.assertEqual(await self.suggested(end_time="18:00"), [])
+        self.assertIn("there is no other time", self.text)
+
+    async def test_impossible_hours_are_refused(self):
+        self.assertIn("end before they start", (await self.prefer(work_end="08:00")).text)
+        self.assertIn("at least one", (await self.prefer(work_days=[])).text)
+        self.assertEqual((await self.prefer(work_end="late")).status, 400)
+
+
+class ReminderTests(PlanningCase):
+    async def test_new_events_with_a_time_get_the_default(self):
+        await self.prefer(reminder="15")
+        form = await self.form("/calendar/new?start=2023-12-04T00:00&all_day=on")
+        await self.save(form)
+        self.assertNotIn("VALARM", await self.stored())
+        await self.create()
+        self.assertIn("TRIGGER:-PT15M", await self.stored())
+
+    async def test_an_invitation_gets_it_when_it_is_accepted_and_only_for_the_attendee(self):
+        grace = await self.browser_of("grace")
+        await self.prefer(grace, reminder="0")
+        await self.create(attendees="grace")
+        url = (await self.events(grace))[0]["url"].replace("/events/", "/answer/")
+        for answer, count in (("DECLINED", 0), ("TENTATIVE", 1), ("ACCEPTED", 1)):
+            await grace.post(url, {"answer": answer}, accept=JSON)
+            self.assertEqual((await self.stored("grace")).count("TRIGGER:PT0M"), count)
+        self.assertNotIn("VALARM", await self.stored())
+
+
+class LinkTests(PlanningCase):
+    async def test_attachments_reach_attendees_and_those_of_apps_stay(self):
+        of_apps = (
+            "ATTACH;ENCODING=BASE64;VALUE=BINARY;X-FILENAME=scan.png:AAAA",
+            "ATTACH:file:///home/ada/notes.txt",
+            "ATTACH;SIZE=5:https://far.example/plan%20b.pdf",
+        )
+        await self.store(*MONDAY, *of_apps, "ATTACH:https://far.example/old")
+        kept = json.loads((await self.form()).fields["attachments"][0])[:1]
+        new = {
+            "url": "https://cloud.example/f/ada/1",
+            "name": 'A; "b".pdf',
+            "type": "application/pdf",
+        }
+        await self.change(attachments=json.dumps([*kept, new]), attendees="grace")
+        line = "ATTACH;FMTTYPE=application/pdf;FILENAME=\"A; ^'b^'.pdf\":" + new["url"]
+        self.assertEqual(re.findall("(?m)^ATTACH.*", await self.stored()), [*of_apps, line])
+        page = await self.page(await self.browser_of("grace"))
+        part = re.search('<ul class="event-files".*?</ul>', page, re.S)[0]
+        names = list(map(html.unescape, re.findall("<bdi>(.*?)<", part)))
+        self.assertEqual(names, ["scan.png", "notes.txt", "plan b.pdf", new["name"]])
+        self.assertEqual(re.findall('<a href="([^"]*)"', part), [kept[0]["url"], new["url"]])
+
+    async def test_only_web_addresses_are_accepted(self):
+        for url in ("ftp://far.example/a", "meet.example.org", "https://far.example/a\nb"):
+            for fields in ({"meeting": url}, {"attachments": json.dumps([{"url": url}])}):
+                self.assertIn("begins with https://", (await self.create(**fields)).text)
+
+    async def test_a_form_without_the_new_fields_keeps_them(self):
+        await self.store(*MONDAY, "ATTACH:https://far.example/a", f"CONFERENCE;VALUE=URI:{ROOM}")
+        form = await self.form()
+        del form.fields["attachments"], form.fields["meeting"]
+        await self.save(form, title="Other")
+        self.assertRegex(await self.stored(), f"ATTACH:https://far.example/a\nCONFERENCE.*{ROOM}")
+
+    async def test_a_meeting_room_is_also_where_apps_show_it_until_it_is_removed(self):
+        await self.create(meeting=ROOM, description="Agenda", attendees="grace")
+        self.assertIn(f"LOCATION:{ROOM}", await self.stored("grace"))
+        self.assertIn(
+            f"CONFERENCE;VALUE=URI;FEATURE=AUDIO,VIDEO:{ROOM}", await self.stored("grace")
+        )
+        self.assertRegex(await self.page(await self.browser_of("grace")), f'href="{ROOM}".*Join')
+        await self.change(place="Lab")
+        self.assertIn(f"DESCRIPTION:Agenda\\n\\nVideo call: {ROOM}", await self.stored("grace"))
+        self.assertIn("LOCATION:Lab", await self.stored("grace"))
+        await self.change(meeting="")
+        self.assertNotIn(ROOM, await self.stored("grace"))
+        self.assertIn("DESCRIPTION:Agenda\n", await self.stored("grace"))
+
+    async def test_the_form_offers_a_room_once_a_service_is_named(self):
+        self.assertNotIn("Add a video call", (await self.form("/calendar/new")).text)
+        await self.cloud.settings.change("admin", meeting_service="meet.example.org")
+        self.assertIn("Add a video call", (await self.form("/calendar/new")).text)
+
+
+class AddressTests(PlanningCase):
+    async def link(self):
+        return html.unescape(re.search(r'href="(/calendar/event\?[^"]*)"', await self.page())[1])
+
+    async def preview(self, user, link):
+        session = SimpleNamespace(name=user, person=SimpleNamespace(time_zone="Asia/Tokyo"))
+        request = SimpleNamespace(login=session, session=session)
+        found = await self.frontend.context.link_previews.describe(request, urlsplit(link))
+        return found and (found.title, found.detail)
+
+    async def test_the_link_works_for_attendees_and_readers_and_after_a_move(self):
+        await self.create(attendees="grace", repeat="daily")
+        link, admin = await self.link(), await self.browser_of("admin")
+        other = await self.cloud.calendars.create("ada", "Other", name="other")
+        await self.change(calendar=other.key, scope="all")
+        self.assertEqual((await admin.get(link)).status, 404)
+        self.assertIsNone(await self.preview("admin", link))
+        await self.ada.call("PUT", "/calendars/other/shares/admin", {"right": "busy"})
+        self.assertIsNone(await self.preview("admin", link))
+        await self.ada.call("PUT", "/calendars/other/shares/admin", {"right": "read"})
+        for name, browser in (("admin", admin), ("grace", await self.browser_of("grace"))):
+            page = (await browser.get(link)).header("location")
+            self.assertIn("Tea", (await browser.get(page)).text)
+            for each in (link, page):
+                when = "Mon 4 Dec 2023, 17:00\N{EN DASH}18:00 (Asia/Tokyo)"
+                self.assertEqual(await self.preview(name, each), ("Tea", when))
+
+
+class ZoneTests(PlanningCase):
+    async def test_a_new_event_is_on_the_chosen_day_also_late_in_the_evening(self):
+        form = await self.form("/calendar/new?date=2023-12-04")
+        self.assertEqual(form.fields["start_date"], ["2023-12-04"])
+
+    async def test_the_text_for_push_messages_has_the_zone_of_the_settings(self):
+        grace = await self.browser_of("grace", "Asia/Tokyo")
+        await grace.get("/notifications/settings")
+        settings = {"quiet_from": "", "quiet_until": "", "missed_mail": "off"}
+        self.assertEqual((await grace.post("/notifications/settings", settings)).status, 303)
+        await self.create(attendees="grace", zone="UTC")
+        [invitation] = (await self.cloud.notifications.news("grace")).notifications
+        self.assertEqual(invitation.text, "Mon 4 Dec 2023, 18:00\N{EN DASH}19:00 (Asia/Tokyo)")
+
+    async def test_an_invitation_has_the_zone_of_the_browser_without_a_chosen_one(self):
+        await self.create(attendees="grace", zone="UTC", repeat="weekly")
+        grace = await self.browser_of("grace", "America/New_York")
+        for path in ("/", "/notifications"):
+            text = (await grace.get(path)).text
+            self.assertIn("Mon 4 Dec 2023, 04:00\N{EN DASH}05:00, repeating", text)
+
+    async def test_a_search_shows_a_whole_day_as_that_day(self):
+        await self.store("DTSTART;VALUE=DATE:20231204", "SUMMARY:Holiday")
+        in_hawaii = await self.browser_of("ada", "Pacific/Honolulu")
+        page = (await in_hawaii.get("/search?q=holiday")).text
+        self.assertIn('<time datetime="2023-12-04" data-short>2023-12-04<', page)

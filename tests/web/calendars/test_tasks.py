@@ -1,0 +1,208 @@
+"""Tasks in the pages, beside what apps store."""
+
+import html
+import json
+import re
+from functools import partial
+
+from msgspec.structs import replace
+
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.time_index import index_entries
+from penncloud.services.collections.collections import Put
+from tests.harness.costs import CostCase
+from tests.services.calendars.case import component, event, ics
+from tests.web.calendars.test_pages import JSON, PagesCase
+
+LIST = "/calendar?view=tasks"
+TASK = "/calendar/default/tasks/one"
+OF_APP = "PRIORITY:1", "X-APPLE-SORT-ORDER:7", "RELATED-TO:parent", "CATEGORIES:Home"
+WEEKLY = "DTSTART;VALUE=DATE:20231119", "DUE;VALUE=DATE:20231120", "RRULE:FREQ=WEEKLY;COUNT=3"
+
+
+class TaskCase(PagesCase):
+    """It is 14 November 2023, 23:13 in Berlin."""
+
+    async def task(self, *lines, name="one"):
+        await self.store(f"SUMMARY:{name}", *lines, name=name, kind="VTODO")
+
+    async def listed(self, query="", browser=None):
+        """Return the headings, titles and due dates."""
+        page = (await (browser or self.browser).get(LIST + query)).text
+        part = page[page.index('id="task-list"') : page.index("data-notice")]
+        pattern = r'<h2 class="[^"]*">(.*?)</h2>|class="title">(.*?)<|<time[^>]*>(.*?)<'
+        return [html.unescape("".join(each)) for each in re.findall(pattern, part)]
+
+    async def tick(self, at="", is_done="on", browser=None, key="default"):
+        fields = {"at": at, "is_done": is_done}
+        return await (browser or self.browser).post(
+            f"/calendar/{key}/tick/one", fields, accept=JSON
+        )
+
+    async def opened(self):
+        page = (await self.browser.get(TASK)).text
+        text = html.unescape(re.search('name="opened" value="([^"]*)"', page)[1])
+        return json.loads(text) | {"opened": text}
+
+    async def edit(self, **changes):
+        return await self.browser.post(TASK, await self.opened() | changes, accept=JSON)
+
+
+class ListTests(TaskCase):
+    async def test_tasks_are_grouped_by_their_due_dates_in_the_zone_of_the_reader(self):
+        await self.task(name="<b>some day")
+        await self.task("DUE:20231114T233000Z", name="night")
+        await self.task("DUE;VALUE=DATE:20231114", name="today")
+        await self.task("DUE:20231114T080000Z", name="morning")
+        await self.task("STATUS:COMPLETED", name="over")
+        await self.store("DTSTART:20231114T080000Z", "SUMMARY:Event", name="event")
+        self.assertEqual(
+            await self.listed(),
+            [
+                *("Overdue", "morning", "2023-11-14 09:00"),
+                *("Today", "today", "2023-11-14"),
+                *("Later", "night", "2023-11-15 00:30"),
+                *("No due date", "<b>some day"),
+            ],
+        )
+        self.assertEqual(await self.listed("&done=1"), ["Done", "over"])
+
+    async def test_a_task_is_added_once_and_that_can_be_undone(self):
+        await self.browser.get(LIST)
+        fields = {"title": "Milk", "due_date": "2023-11-20", "nonce": "a"}
+        for _ in range(2):
+            added = await self.browser.post("/calendar/tasks", fields, accept=JSON)
+        self.assertEqual(await self.listed(), ["Later", "Milk", "2023-11-20"])
+        await self.undo(added)
+        self.assertEqual(await self.listed(), [])
+
+    async def test_bad_fields_get_a_reason(self):
+        await self.task()
+        for fields, reason in (
+            ({"title": " "}, "needs a title"),
+            ({"due_date": "soon"}, "such as 2027-01-31"),
+            ({"due_time": "10:00"}, "such as 2027-01-31"),
+            ({"repeat": "daily"}, "needs a due date"),
+        ):
+            answer = await self.edit(**fields)
+            self.assertEqual(answer.status, 400)
+            self.assertIn(reason, answer.text)
+
+    async def test_readers_see_tasks_and_writers_tick_them_off_but_not_private_ones(self):
+        await self.task()
+        await self.task("CLASS:PRIVATE", name="secret")
+        grace = await self.browser_of("grace")
+        for right, seen, status in (
+            ("busy", [], 404),
+            ("read", ["one"], 403),
+            ("write", ["one"], 200),
+        ):
+            await self.ada.call("PUT", "/calendars/default/shares/grace", {"right": right})
+            self.assertEqual((await self.listed(browser=grace))[1:], seen)
+            self.assertEqual((await self.tick(browser=grace, key="ada~default")).status, status)
+        self.assertEqual(await self.listed(), ["No due date", "secret"])
+
+    async def test_tasks_that_the_previous_release_writes_are_listed_before_and_after_the_job(self):
+        await self.task(name="new")
+        collections = self.cloud.calendars.collections
+        old = event("SUMMARY:old", "DUE;VALUE=DATE:20231120", kind="VTODO", uid="old")
+        collection = replace(await collections.get("ada", "default"), index_level=0)
+        await collections.change(collection, [Put("old", "old", old.data, index_entries(old))])
+        expected = ["Later", "old", "2023-11-20", "No due date", "new"]
+        self.assertEqual(await self.listed(), expected)
+        token = (await collections.get("ada", "default")).token
+        await self.cloud.calendars.clean_up("ada")
+        indexed = await collections.get("ada", "default")
+        self.assertEqual((indexed.index_level, indexed.token), (2, token))
+        self.assertEqual(await self.listed(), expected)
+
+
+class ChangeTests(TaskCase):
+    async def test_editing_and_ticking_keep_what_an_app_has_set(self):
+        alarm = (
+            "BEGIN:VALARM",
+            "ACTION:DISPLAY",
+            "TRIGGER;VALUE=DATE-TIME:20231120T140000Z",
+            "END:VALARM",
+        )
+        await self.task("DUE;TZID=America/New_York:20231120T090000", *OF_APP, *alarm)
+        await self.edit(title="Taxes", due_date="2023-11-21")
+        await self.tick()
+        self.assertEqual(await self.listed("&done=1"), ["Done", "Taxes", "2023-11-21 15:00"])
+        changed = "DUE;TZID=America/New_York:20231121T090000", "DATE-TIME:20231121T140000Z"
+        for line in (*OF_APP, *changed, "STATUS:COMPLETED", "COMPLETED:20231114T"):
+            self.assertIn(line, await self.data())
+        await self.tick(is_done="")
+        self.assertEqual(await self.listed(), ["Later", "Taxes", "2023-11-21 15:00"])
+        self.assertNotIn("COMPLETED", await self.data())
+
+    async def test_a_form_keeps_what_an_app_has_changed_meanwhile(self):
+        await self.task()
+        form = await self.opened()
+        await self.task("DESCRIPTION:From the phone")
+        await self.browser.post(TASK, form | {"title": "Taxes"})
+        self.assertRegex(await self.data(), "SUMMARY:Taxes\r\nDESCRIPTION:From the phone")
+
+    async def test_the_start_stays_before_the_due_date_and_of_its_kind(self):
+        for fields, start in (
+            ({"due_date": "2023-11-25"}, "DTSTART;VALUE=DATE:20231119"),
+            ({"due_date": "2023-11-16"}, "DTSTART;VALUE=DATE:20231116"),
+            ({"due_time": "10:00"}, "DTSTART;TZID=Europe/Berlin:20231119T000000"),
+        ):
+            await self.task(*WEEKLY[:2])
+            await self.edit(**fields)
+            self.assertIn(start, await self.data())
+
+    async def test_a_repeating_task_moves_on_once_for_each_occurrence_until_it_ends(self):
+        await self.task(*WEEKLY, *OF_APP)
+        await self.listed()
+        first = await self.tick("20231120")
+        await self.undo(first)
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-11-20"])
+        for _ in range(2):
+            await self.tick("20231120")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-11-27"])
+        for line in ("DTSTART;VALUE=DATE:20231126", "COUNT=2", *OF_APP):
+            self.assertIn(line, await self.data())
+        await self.tick("20231127")
+        await self.tick("20231204")
+        self.assertEqual(await self.listed(), [])
+        await self.tick(is_done="")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-12-04"])
+
+    async def test_occurrences_that_thunderbird_has_completed_or_moved_count(self):
+        part = partial(component, "SUMMARY:one", kind="VTODO")
+        done = part("RECURRENCE-ID;VALUE=DATE:20231119", *WEEKLY[:2], "STATUS:COMPLETED")
+        moved = part("RECURRENCE-ID;VALUE=DATE:20231126", "DUE;VALUE=DATE:20231129")
+        view = await self.cloud.calendars.open("ada")
+        await view.put("one", CalendarObject(ics(part(*WEEKLY), done, moved)))
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-11-29"])
+        await self.tick("20231129")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-12-04"])
+        await self.edit(due_date="2023-12-06")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-12-06"])
+        await self.tick("20231206")
+        self.assertEqual(await self.listed(), [])
+        self.assertEqual((await self.data()).count("STATUS:COMPLETED"), 3)
+
+    async def test_a_repetition_is_set_and_removed(self):
+        await self.task()
+        await self.edit(due_date="2023-11-20", due_time="09:00", repeat="monthly")
+        await self.tick("20231120T080000Z")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-12-20 09:00"])
+        await self.edit(due_date="", due_time="", repeat="")
+        self.assertEqual(await self.listed(), ["No due date", "one"])
+
+
+class CostTests(CostCase):
+    async def add(self, number):
+        view = await self.cloud.calendars.open(self.user)
+        await view.put(f"e{number}", event("DTSTART:20231114T120000Z", uid=f"e{number}"))
+        status = "STATUS:COMPLETED" if number else "SUMMARY:Milk"
+        await view.put(f"t{number}", event(status, uid=f"t{number}", kind="VTODO"))
+
+    async def requests(self):
+        return {"tasks": ("Milk", "GET", LIST)}
+
+    async def test_the_list_costs_the_same_with_more_events_and_more_done_tasks(self):
+        await self.check_costs(5, 40)
