@@ -19,9 +19,9 @@ class Held:
     """Keeps back the requests to an address, until the test lets them pass."""
 
     def __init__(self, page, pattern):
-        self._page, self._pattern, self._routes = page, re.compile(pattern), []
+        self._routes = []
         self._is_holding = True
-        page.route(self._pattern, self._hold)
+        page.route(re.compile(pattern), self._hold)
 
     def _hold(self, route):
         if self._is_holding:
@@ -52,7 +52,7 @@ class ChatNavigationJourney(Journey):
         return visitor
 
     def test_text_goes_to_what_was_chosen(self):
-        visitor = self.open_channels("nadia", "nav-a", "nav-b")
+        visitor = self.open_channels("nadia-moves", "nav-a", "nav-b")
         page, keys = visitor.page, visitor.page.keyboard
         page.evaluate("window.isSamePage = true")
         visitor.slow_down()
@@ -83,9 +83,9 @@ class ChatNavigationJourney(Journey):
 
         # Only the server knows which conversation this is.
         keys.press("Control+k")
-        keys.type("nadia")
+        keys.type("nadia-moves")
         held = Held(page, "/chat/with/")
-        page.get_by_role("option", name="nadia").click()
+        page.get_by_role("option", name="nadia-moves").click()
         keys.type("a note\nunsent")
         held.release()
         expect(texts(page)).to_have_text(["a note"])
@@ -101,7 +101,7 @@ class ChatNavigationJourney(Journey):
         self.assertTrue(page.evaluate("window.isSamePage"))
 
     def test_a_channel_opens_where_it_was_left(self):
-        visitor = self.open_channels("norbert", "place-a", "place-b")
+        visitor = self.open_channels("norbert-moves", "place-a", "place-b")
         page = visitor.page
         page.evaluate(POST_MANY, [[f"n{number}." for number in range(90)], ""])
         expect(message(page, "n89.")).to_be_in_viewport()
@@ -125,8 +125,46 @@ class ChatNavigationJourney(Journey):
         expect(seen).to_be_in_viewport()
         self.assertAlmostEqual(seen.bounding_box()["y"], top, delta=1.5)
 
+    def test_nothing_written_is_lost_when_a_place_cannot_be_opened(self):
+        visitor = self.open_channels("nelson-moves", "lost-a", "lost-b")
+        page, keys = visitor.page, visitor.page.keyboard
+        held = Held(page, "/attachments")
+        file = {"name": "late.txt", "mimeType": "text/plain", "buffer": b"late"}
+        page.locator(".composer input[type=file]").set_input_files(file)
+        with visitor.ignoring("503"):
+            page.route("**/chat/c/lost-b", lambda route: route.fulfill(status=503))
+            listed(page, "lost-b").click()
+            keys.type("kept")
+            retry = page.get_by_role("link", name="Try again")
+            expect(retry).to_be_visible()
+            page.unroute("**/chat/c/lost-b")
+            retry.click()
+            expect(texts(page)).to_have_text(["in lost-b"])
+        expect(field(page)).to_have_value("kept")
+        held.release()
+        expect(listed(page, "lost-a")).to_have_accessible_name("lost-a draft")
+        listed(page, "lost-a").click()
+        expect(page.get_by_role("button", name="Remove late.txt")).to_be_visible()
+
+        post(page, "See [this](/chat/c/lost-a?thread=00000000000000aa) and [that](/chat/c/gone)")
+        with visitor.ignoring("404"):
+            held = Held(page, "/panel")
+            page.get_by_role("link", name="this", exact=True).click()
+            keys.type("too late")
+            held.release()
+            expect(page.locator(".side-panel")).to_have_count(0)
+            expect(field(page)).to_have_value("too late")
+            page.get_by_role("link", name="that", exact=True).click()
+            expect(page.get_by_role("heading", name="Channel not found")).to_be_visible()
+        page.go_back()
+        message(page, "See").get_by_role("link", name="late.txt").first.click()
+        expect(page.get_by_role("dialog")).to_contain_text("late")
+        page.go_back()
+        expect(page.get_by_role("dialog")).to_be_hidden()
+        expect(field(page)).to_have_value("too late")
+
     def test_actions_show_at_once_and_are_taken_back(self):
-        visitor = self.open_channels("nuria", "acts")
+        visitor = self.open_channels("nuria-moves", "acts")
         page, keys = visitor.page, visitor.page.keyboard
         visitor.slow_down()
         first, notice = message(page, "in acts"), page.locator("[data-notice]")

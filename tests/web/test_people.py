@@ -52,6 +52,18 @@ class ProfileTests(ApiCase):
         await browser.log_in(name)
         return browser
 
+    async def test_card_has_the_local_time_and_ways_to_write(self):
+        await self.cloud.people.update("ada", full_name=JUERGEN, time_zone="Asia/Kolkata")
+        ada, grace = await self.browser("ada"), await self.browser("grace")
+        card = (await grace.get("/people/ada/card")).text
+        self.assertIn(ESCAPED, card)
+        self.assertRegex(card, r"\d\d:\d\d local time \(Kolkata\)")
+        self.assertIn('href="/chat/with/ada"', card)
+        self.assertNotIn("local time", (await ada.get("/people/grace/card")).text)
+        self.assertIn("Edit profile", (await ada.get("/people/ada/card")).text)
+        for name in ("nobody", "no%20name"):
+            self.assertEqual((await ada.get(f"/people/{name}/card")).status, 404)
+
     async def test_photo_is_upright_and_without_metadata_and_only_for_users(self):
         ada, grace = await self.browser("ada"), await self.browser("grace")
         self.assertEqual((await post_profile(ada, full_name=JUERGEN, photo=picture())).status, 303)

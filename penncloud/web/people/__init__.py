@@ -27,6 +27,7 @@ def mount(app: Application, context: WebContext) -> None:
     get = partial(app.route, errors={NoSuchAccount: 404, AccountLeaving: 409})
     post = partial(get, methods=["POST"], csrf_in_body=True, max_body_bytes=_MAX_FORM_BYTES)
     get("/people/<name>/photo")(pages.photo)
+    get("/people/<name>/card")(pages.card)
     get("/account/profile")(pages.show)
     post("/account/profile")(pages.change)
     get("/admin/users/<name>/profile", access="admin")(pages.show)

@@ -1,6 +1,8 @@
-"""The page on which users, or administrators for them, change a profile. And the photos."""
+"""The page on which users, or administrators for them, change a profile. And the photos and cards."""
 
 from __future__ import annotations
+
+from datetime import datetime
 
 from msgspec.structs import replace
 
@@ -59,6 +61,16 @@ class ProfilePages(Pages):
             "cache-control", "private, max-age=31536000, immutable" if is_present else "no-store"
         )
         return photo.content
+
+    async def card(self, request: WebRequest, name: str) -> bytes:
+        """Return what every user may know of a user or group."""
+        name = self._user_name(name)
+        who = (await self._cloud.people.get_many([name], must_be_exact=True))[name]
+        if not who.is_group:
+            await get_account(self._cloud.table, name)
+        now = datetime.fromtimestamp(self._context.environment.now(), who.zone)
+        local_time = f"{now:%H:%M}" if who.time_zone else ""
+        return self._context.page(request, "people/card.html", who=who, local_time=local_time)
 
     async def _person(self, request: WebRequest, name: str) -> Person:
         """Raises NoSuchAccount."""

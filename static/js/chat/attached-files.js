@@ -26,7 +26,7 @@ export class AttachedFiles extends EventTarget {
     this.#limits = limits;
     const input = form.querySelector('input[type="file"]');
     form.querySelector('[data-tool="upload"]').addEventListener("click", () => input.click());
-    form.querySelector('[data-tool="cloud"]').addEventListener("click", () => this.#pickFromCloud());
+    form.querySelector('[data-tool="cloud"]').addEventListener("click", () => this.#pickFromCloud().catch((error) => this.#cancel(error.message)));
     input.addEventListener("change", () => {
       this.upload([...input.files]);
       input.value = "";
@@ -63,10 +63,7 @@ export class AttachedFiles extends EventTarget {
   }
 
   async #pickFromCloud() {
-    if (!document.getElementById("cloud")) {
-      document.body.append(this.#form.querySelector("template[data-picker]").content.cloneNode(true));
-    }
-    const { pickFiles } = await import("../file-picker.js");
+    const { pickFiles } = await import("../files/picker.js");
     for (const file of await pickFiles()) {
       this.#store(file, () => postJson(`${this.#url}/copy`, { path: file.path }));
     }

@@ -2,6 +2,7 @@
 
 import { Panes } from "./panes.js";
 import "./presence.js";
+import "./profile-card.js";
 import { Sidebar } from "./sidebar.js";
 import { Switcher } from "./switcher.js";
 

@@ -124,7 +124,7 @@ export class MessageEditor {
       return;
     }
     this.#close();
-    if (text !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
+    if (text.trimEnd() !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
       sessionStorage.setItem(this.#key, JSON.stringify({ id: message.dataset.id, source, text }));
       if (message.isConnected) {
         this.#show(message, { source, text });

@@ -85,7 +85,7 @@ export class SidePanel extends EventTarget {
     const first = this.#timeline.querySelector(`.message[data-id="${CSS.escape(this.thread)}"]`)?.cloneNode(true);
     panel.querySelector(this.thread ? "[data-for-pins]" : "[data-for-thread]").remove();
     if (first) {
-      first.querySelectorAll(".message-tools, .message-editor, .replies").forEach((each) => each.remove());
+      first.querySelectorAll(".message-tools, .message-editor, .replies, .thread-draft").forEach((each) => each.remove());
       first.removeAttribute("data-id");
       messages.append(Object.assign(first, { className: "message", inert: true }));
     }

@@ -73,8 +73,11 @@ export class Switcher {
     }
     const [option, typed] = [this.#options.children[this.#selected], this.#input.value];
     if (option && this.#dialog.open && typed.startsWith(query)) {
+      const address = location.href;
       option.click();
-      typeAhead(typed.slice(query.length));
+      if (location.href !== address || location.href === option.href) {
+        typeAhead(typed.slice(query.length));
+      }
     } else if (typed !== query) {
       this.#input.value = typed.replaceAll(SENT, " ");
       this.#search();

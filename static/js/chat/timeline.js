@@ -58,7 +58,7 @@ export class Timeline {
     this.#followFeed();
     this.#followOutbox();
     this.#followControls();
-    this.#markDrafts();
+    this.#followDrafts();
     showWhoIsTyping(root.querySelector("[data-typing]"), signal);
     this.#showFirst(isWriting);
   }
@@ -143,8 +143,10 @@ export class Timeline {
 
   /** Show a thread, or with "" the pins. If the thread is gone, its draft moves to the channel's field. */
   async #openPanel(thread) {
+    const loaded = this.#panel.open(thread);
+    this.#markDrafts();
     try {
-      await this.#panel.open(thread);
+      await loaded;
     } catch (error) {
       this.#go("", { replace: true });
       if (error.status === 404 && thread && hasDraft(this.#channel, thread) && composerOf(this.#main)) {
@@ -157,6 +159,7 @@ export class Timeline {
 
   #closePanel() {
     this.#panel.close();
+    this.#markDrafts();
     this.#reading?.look();
   }
 
@@ -243,20 +246,24 @@ export class Timeline {
     }, { signal: this.#signal });
   }
 
-  /** Put a link below each message whose thread has a draft. */
-  #markDrafts() {
-    const mark = (message) => {
+  #followDrafts() {
+    document.addEventListener("chat-draft", () => this.#markDrafts(), { signal: this.#signal });
+    document.addEventListener("chat-shown", ({ detail }) => this.#markDrafts([detail.message]), { signal: this.#signal });
+    this.#markDrafts();
+  }
+
+  /** Put a link below each message whose thread has a draft, unless that is open. */
+  #markDrafts(messages = this.#main.messages) {
+    for (const message of messages.filter((each) => each.closest(".message-column"))) {
       const { id } = message.dataset;
-      message.querySelector(".thread-draft")?.remove();
-      if (message.closest(".message-column") && hasDraft(this.#channel, id)) {
+      const [mark, isWanted] = [message.querySelector(".thread-draft"), id !== this.#panel.thread && hasDraft(this.#channel, id)];
+      if (!isWanted) {
+        mark?.remove();
+      } else if (!mark) {
         const link = document.getElementById("changed-parts").content.querySelector(".thread-draft").cloneNode(true);
         message.querySelector(".message-foot").append(Object.assign(link, { href: `/chat/c/${this.#channel}?thread=${id}` }));
       }
-    };
-    const markAll = () => this.#main.messages.forEach(mark);
-    document.addEventListener("chat-draft", markAll, { signal: this.#signal });
-    document.addEventListener("chat-shown", ({ detail }) => mark(detail.message), { signal: this.#signal });
-    markAll();
+    }
   }
 
   /** Show a message among its neighbours, and a reply in its thread. */

@@ -147,6 +147,7 @@ DIRECTORY = [
     sees("GET (/people/users|/people/owners|/api/v1/people)?q=$word", USERS),
     sees("POST /people/(users|owners)/chips text=colleague", USERS),
     sees("GET /api/v1/people/colleague", USERS),
+    sees("GET /people/colleague/card", USERS),
     does("GET (|/api/v1)/people/colleague/photo", USERS),
     does("GET /index.php/avatar/colleague/64(|/dark)", USERS),
     does("GET /remote.php/dav/avatars/colleague/64.png", USERS),
