@@ -9,7 +9,7 @@ import {
 import { closeMessage, openRow } from "./mail-navigation.js";
 import { mailUrl, messageAt } from "./mail-place.js";
 import { clearSelection } from "./mail-selection.js";
-import { act, hideNotice, showNotice } from "./notice.js";
+import { act, afterActions, hideNotice, showNotice } from "./notice.js";
 import { isMessageShown, openPath } from "./reading-pane.js";
 
 const NOTICE_MS = 15_000;
@@ -53,7 +53,7 @@ async function run(change) {
 }
 
 /** Resolves when the server has answered all actions, also one that is just being applied. */
-const allAnswered = () => Promise.resolve().then(() => act({ apply() {}, revert() {}, send() {} }));
+const allAnswered = () => Promise.resolve().then(() => afterActions(() => {}));
 
 /** Like `act`. The list is loaded again only when the server has all that it shows. */
 function actOnList({ apply, revert, ...others }) {

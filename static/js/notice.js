@@ -34,6 +34,13 @@ export function showNotice(text, action) {
 
 let lastSent = Promise.resolve();
 
+/** Call `send` when the server has answered the earlier actions. Later ones wait for it, but the user can leave the page. */
+export function afterActions(send) {
+  const sent = lastSent.then(send);
+  lastSent = sent.catch(() => {});
+  return sent;
+}
+
 /**
  * Show the result of an action at once, and then tell the server, after the earlier actions. Return whether it has agreed.
  *
@@ -44,8 +51,7 @@ let lastSent = Promise.resolve();
 export function act({ apply, revert, send, text, undo: sendOpposite }) {
   let isApplied = true;
   apply();
-  const sent = lastSent.then(send);
-  lastSent = sent.catch(() => {});
+  const sent = afterActions(send);
   const isAgreed = sent.then(() => true, (error) => {
     if (isApplied) {
       revert();

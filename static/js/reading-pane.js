@@ -7,7 +7,7 @@ import { createProblem, currentRow, holdList, listUrl, pathOf, setCurrent } from
 import { mailUrl, messageAt } from "./mail-place.js";
 import { fitFrames } from "./message-frame.js";
 import { parsePage } from "./navigation.js";
-import { act } from "./notice.js";
+import { afterActions } from "./notice.js";
 
 const MAX_MARKED = 50; // by one request
 const LAST_OPENED = "last-opened-message";
@@ -35,7 +35,9 @@ export function markRead(element) {
     return;
   }
   delete element.dataset.unread;
-  const row = element.id === "message" ? currentRow() : null;
+  if (element.id === "message") {
+    currentRow()?.classList.remove("unread");
+  }
   async function send() {
     for (const uids = unread.split(" "); uids.length;) {
       const body = new URLSearchParams([...uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]), ["as", "read"]]);
@@ -43,7 +45,7 @@ export function markRead(element) {
     }
   }
   // If it fails, the message stays unread until it is opened again.
-  holdList(act({ apply: () => row?.classList.remove("unread"), revert() {}, send: () => send().catch(() => {}) }));
+  holdList(afterActions(send).catch(() => {}));
 }
 
 /** Put a conversation, or nothing, into the pane. A control that had the focus passes it to its counterpart. */

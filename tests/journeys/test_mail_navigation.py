@@ -85,6 +85,14 @@ class MailNavigationJourney(MailCase):
             expect(focused).to_contain_text("B")
         self.check_page(visitor)
 
+    def test_reading_does_not_keep_the_user_on_the_page(self) -> None:
+        page = self.start("glancing", ["A"]).page
+        page.route("**/mail/inbox/mark", lambda _: None)
+        with page.expect_request("**/mail/inbox/mark"):
+            self.line(page, "A").click()
+        self.open_folder(page, "Settings")
+        page.wait_for_url("**/settings")
+
     def test_phone_keeps_its_place(self) -> None:
         """Mail opens at the last message, and leaves it unread if it has become so meanwhile."""
         visitor = self.start("scrolling", [f"Note {number}." for number in range(30)])
