@@ -49,7 +49,7 @@ _TERMINAL_CODE: Final = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0b\x0c\x0
 _TAG: Final = re.compile(r"<[^<>]*>")
 # What Python prints for an object without a text of its own.
 _PLACEHOLDER: Final = re.compile(r"<IPython\.[\w.]+ (object|at \w+)>")
-_LEFT_OUT: Final = '<p class="muted">{}</p>'
+_ONLY_IN_JUPYTER: Final = '<p class="muted">This output can only be shown in Jupyter.</p>'
 
 
 class BadNotebook(ValueError):
@@ -93,7 +93,7 @@ class _Writer:
     def notebook(self, cells: list[dict[str, Any]]) -> str:
         html = "".join(self._cell(cell) for cell in cells if self._admits_part())
         note = '<p class="problem">This notebook is too long to be shown in full.</p>'
-        html = html or _LEFT_OUT.format("This notebook is empty.")
+        html = html or '<p class="muted">This notebook is empty.</p>'
         return f'{note * self._is_cut}<div class="markdown notebook">{html}</div>'
 
     def _admits_part(self) -> bool:
@@ -173,6 +173,8 @@ class _Writer:
             case "error" | "pyerr":
                 summary = f"{_text(output.get('ename'))}: {_text(output.get('evalue'))}"
                 return self._printed(_text(output.get("traceback"), "\n") or summary, "traceback")
+            case _ if "data" not in output:
+                return self._printed(_text(output.get("text")), "stdout") or _ONLY_IN_JUPYTER
             case _:
                 return self._result(_mapping(output.get("data")), _mapping(output.get("metadata")))
 
@@ -190,7 +192,7 @@ class _Writer:
             plain = ""
         if text := plain or _text(data.get("text/latex")):
             return self._printed(text, "stdout")
-        return _LEFT_OUT.format("This output can only be shown in Jupyter.") if data else ""
+        return _ONLY_IN_JUPYTER if data else ""
 
     def _formatted(self, data: dict[str, Any]) -> str:
         """Return the HTML or Markdown of an output, or "" if nothing of it is visible without scripts."""

@@ -114,6 +114,12 @@ class NotebookTests(SynchronousTestCase):
         self.assertIn('<img src="data:image/svg+xml;base64,', html)
         self.assertEqual(html.count("can only be shown in Jupyter"), 2)
 
+    def test_an_output_of_an_unknown_type_is_not_dropped_silently(self) -> None:
+        html = render(
+            notebook(code("", {"output_type": "Stream", "text": "42"}, {"output_type": "x"}))
+        )
+        self.assertRegex(html, ">42</pre>.*can only be shown in Jupyter")
+
     def test_version_3(self) -> None:
         cells = [
             {"cell_type": "heading", "level": 2, "source": ["Old"]},

@@ -11,8 +11,10 @@ from PIL import Image
 from penncloud.services.previews.render_child import MAX_NOTEBOOK_BYTES, MAX_TEXT_BYTES
 from tests.services.previews.test_notebooks import code, notebook, prose, result
 from tests.services.previews.test_previews import image_file
+from tests.web.chat import test_composing
 from tests.web.files.test_pages import HTML
 from tests.web.files.test_sharing import SharingCase
+from tests.web.mail import test_mail
 
 
 def address(pattern: str, page: str) -> str:
@@ -84,3 +86,25 @@ class ViewerVersionTests(SharingCase):
         await self.client.put("huge.ipynb", large.ljust(MAX_NOTEBOOK_BYTES + 1))
         page = (await self.browser.get("/files/huge.ipynb?preview=1", **HTML)).text
         self.assertIn("This notebook is too large to be shown.", page)
+
+
+class MailAttachmentTests(test_mail.MailCase):
+    timeout = 120
+
+    async def test_the_name_of_an_attachment_tells_its_format(self) -> None:
+        head = b"Content-Type: application/octet-stream; name=a.ipynb\r\n\r\n"
+        path = await self.deliver(head + notebook(prose("# Growth")))
+        page = await self.bob.get(f"{path}/attachments/0?preview=1")
+        self.assertIn("<h1>Growth</h1>", page.text)
+
+
+class ChatAttachmentTests(test_composing.ComposingCase):
+    timeout = 120
+
+    async def test_a_notebook_is_read_further_than_other_texts(self) -> None:
+        await self.begin()
+        large = notebook(code("", result({"image/png": "A" * MAX_TEXT_BYTES})), prose("# End"))
+        for name, is_whole in (("a.ipynb", True), ("a.txt", False)):
+            file, _ = await self.send(name, large)
+            page = (await self.browser.get(file["url"] + "?preview=1")).text
+            self.assertEqual("End" in page, is_whole, name)
