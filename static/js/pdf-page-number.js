@@ -1,5 +1,21 @@
 // The field that shows the number of a PDF file's page in view, and leads to another.
 
+/** Keep the same part of the file in view when the window's width changes, for example because a phone is turned. */
+function keepPlace(stage) {
+  let [width, part] = [stage.offsetWidth, 0];
+  stage.addEventListener("scroll", () => {
+    if (stage.offsetWidth === width) {
+      part = stage.scrollTop / stage.scrollHeight;
+    }
+  }, { passive: true });
+  new ResizeObserver(() => {
+    if (stage.offsetWidth !== width) {
+      width = stage.offsetWidth;
+      stage.scrollTop = part * stage.scrollHeight;
+    }
+  }).observe(stage);
+}
+
 export class PageNumber {
   value = 1;
   #field;
@@ -23,6 +39,7 @@ export class PageNumber {
     this.#field.addEventListener("change", () => form.requestSubmit());
     form.addEventListener("keydown", ({ key }) => key === "Escape" && this.#set(this.value));
     stage.addEventListener("scroll", () => this.update(), { passive: true });
+    keepPlace(stage);
   }
 
   /** Show the page of which most is in view. The present number stays if no page has more, for example near the end. */

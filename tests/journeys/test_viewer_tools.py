@@ -6,7 +6,7 @@ from base64 import b64encode
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import Visitor
+from tests.journeys.browser import DESKTOP, PHONE, Visitor
 from tests.journeys.journey import Journey
 from tests.journeys.test_viewer import _STORE
 from tests.services.previews.test_notebooks import PNG, code, notebook, printed, prose, result
@@ -67,6 +67,9 @@ class ViewerToolsJourney(Journey):
         expect(page.get_by_text("Chapter 12")).to_be_in_viewport()
         page.locator('[data-page="5"]').evaluate("page => page.scrollIntoView()")
         expect(number).to_have_value("5")
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        expect(page.get_by_text("Chapter 5")).to_be_in_viewport()
+        page.set_viewport_size({"width": DESKTOP[0], "height": DESKTOP[1]})
 
         page.keyboard.press("Control+f")
         page.keyboard.press("ArrowRight")
