@@ -82,6 +82,7 @@ class FilesJourney(Journey):
         dialog.get_by_text("Archive", exact=True).click()
         dialog.get_by_role("button", name="Move here").click()
         expect(self.row(page, "Letters")).to_have_count(0)
+        expect(page.locator("[data-listing][aria-busy]")).to_have_count(0)
         page.goto(self.origin(visitor) + "/files/Archive/Letters/final.txt?view=1")
         expect(page.get_by_text("Dear reader")).to_be_visible()
 

@@ -16,6 +16,7 @@ from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
 from penncloud.services.files import word_search
+from penncloud.services.files.access_requests import REQUEST_LIMIT, AccessRequests
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
 from penncloud.services.files.home import team_folders
@@ -69,7 +70,7 @@ class FilesFeature(Feature):
         self._renderer = Renderer(common.environment.reactor)
 
     def notification_source(self) -> Source:
-        return ShareNotifications(self.files)
+        return ShareNotifications(self.files, AccessRequests(self._common, self.files))
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
@@ -133,6 +134,7 @@ class FilesFeature(Feature):
         await self.files.words(owner).delete()
         await self._photo_sizes(owner).delete()
         await self._common.throttle.forget(NOTICE_LIMIT, owner)
+        await self._common.throttle.forget(REQUEST_LIMIT, owner)
 
     async def repair_restored(self, row: bytes) -> None:
         # It was saved at another moment than the files. The migrations start over, and request a new one.

@@ -1,4 +1,4 @@
-"""Notifications about files and folders that somebody has shared with a user."""
+"""Notifications about files and folders that somebody has shared with a user, or asks for."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.common import Common
+from penncloud.services.files.access_requests import REQUESTS, AccessRequests
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.lookups import Locator
@@ -39,18 +40,24 @@ async def notify_of_share(
 
 @frozen
 class ShareNotifications(Source):
-    """Shows each share that still works once, under the name that it has for the recipient now."""
-
     name = "files"
-    kinds = (SHARES,)
+    kinds = (SHARES, REQUESTS)
 
     _files: Files
+    _requests: AccessRequests
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> Current:
+        found = await self._working(user, [each for each in stored if each.kind == SHARES.name])
+        if requests := [each for each in stored if each.kind == REQUESTS.name]:
+            found += await self._requests.unanswered(user, requests)
+        return Current(found, len(found))
+
+    async def _working(self, user: str, stored: Sequence[Notification]) -> list[Notification]:
+        """Return each share that still works once, under the name that it has for the recipient now."""
         if not stored:
-            return Current([], 0)
+            return []
         newest = {each.key.split("/")[1]: each for each in stored}
         places = self._files.home(user).places
         mounts = await places.own.mounts_among(newest)
@@ -63,4 +70,4 @@ class ShareNotifications(Source):
                 url = "/files/" + quote(location.name, safe="")
                 url += "" if entry.is_folder else "?preview=1"
                 found.append(replace(newest[entry_id], text=location.name, url=url))
-        return Current(found, len(found))
+        return found

@@ -2,6 +2,8 @@
 
 - `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
 - `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access
+- `_requests.py`: asking for access, and answering that
+- `_stars.py`: stars, and the page "Starred"
 - `_picker.py`: the dialog in which other pages let the user choose files
 - `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
@@ -40,9 +42,11 @@ from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._picker import FilePicker
 from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
+from penncloud.web.files._requests import RequestPages
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
+from penncloud.web.files._stars import Stars
 from penncloud.web.files._teams_api import api as teams_api
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
@@ -73,6 +77,21 @@ def mount(app: Application, context: WebContext) -> None:
     teams_api.mount(app, context)
     mount_notes(app, context)
     _mount_pages(app, context)
+    _mount_addresses(app, context)
+
+
+def _mount_addresses(app: Application, context: WebContext) -> None:
+    addresses, requests = Addresses(context), RequestPages(context)
+    for prefix in ("/f/", "/files/"):
+        context.link_previews.add(prefix, addresses.describe_link)
+    for method, url, function in (
+        ("GET", "/f/<owner>/<entry_id>", addresses.show),
+        ("GET", "/file/ask", requests.asked),
+        ("POST", "/file/ask", requests.ask),
+        ("GET", "/file/request", requests.show),
+        ("POST", "/file/request", requests.answer),
+    ):
+        app.route(url, methods=[method])(with_error_responses(function))
 
 
 def _mount_pages(app: Application, context: WebContext) -> None:
@@ -84,12 +103,10 @@ def _mount_pages(app: Application, context: WebContext) -> None:
     route("/files/<path:path>", folders.path)
     route("/file/list", folders.listing)
     route("/file/entry", actions.entry)
-    addresses = Addresses(context)
-    route("/f/<owner>/<entry_id>", addresses.show)
-    for prefix in ("/f/", "/files/"):
-        context.link_previews.add(prefix, addresses.describe_link)
     for url in ("/file/picker", "/mail/files"):
         route(url, FilePicker(context).show)
+    stars = Stars(context)
+    route("/file/starred", stars.page)
     search = SearchPages(context)
     route("/file/search", search.search)
     route("/file/recent", search.recent)
@@ -119,6 +136,8 @@ def _mount_pages(app: Application, context: WebContext) -> None:
         ("trash/empty", trash.empty),
         ("shared", shared.remove),
         ("zip", zips.selection),
+        ("star", stars.add),
+        ("unstar", stars.remove),
     ):
         route(f"/file/{name}", action, methods=["POST"])
 

@@ -60,7 +60,9 @@ class Actions(FilePages):
         entry = await home.rename(arguments.single(), arguments.new_name)
         if request.wants_page:
             return see_other(request, url_of(folder.names))
-        return json_response(request, {"entry": describe(entry, folder.names)})
+        [address] = await home.addresses([entry])
+        described = describe(entry, folder.names, stored_by=address.owner)
+        return json_response(request, {"entry": described})
 
     async def move(self, request: WebRequest) -> bytes:
         """Move files and folders, and name the shares and links that this has ended."""

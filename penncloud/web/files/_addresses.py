@@ -29,8 +29,13 @@ class Addresses(FilePages):
         """Redirect to the user's path of a file or folder, with the rest of the query string."""
         home = self._home(request)
         found = await if_exists(home.find_address(address))
-        if found is None:
+        if found is None and not request.wants_page:
             raise WebError(404, "This does not exist, or is not shared with you.")
+        if found is None:
+            request.setResponseCode(404)
+            return self._context.page(
+                request, "files/ask.html", path="/files", address=address, is_asked=False
+            )
         folder, entry = found
         query = _query(request)
         if has_viewer and not entry.is_folder:

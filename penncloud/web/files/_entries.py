@@ -14,6 +14,7 @@ from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files.home.addresses import PREFIX, address_of
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
+from penncloud.services.files.sharing import NotYours
 from penncloud.services.files.tree.entries import (
     BadName,
     Changed,
@@ -42,6 +43,7 @@ _ERRORS: Final[dict[type[PennCloudError], tuple[int, str]]] = {
     BadName: (400, "bad-name"),
     TooDeep: (400, "too-deep"),
     Denied: (403, "denied"),
+    NotYours: (403, "denied"),
     NoSuchEntry: (404, "missing"),
     NameTaken: (409, "taken"),
     Changed: (409, "changed"),
@@ -134,6 +136,7 @@ def describe(
     url: str = "",
     *,
     is_shared: bool = False,
+    is_starred: bool = False,
     stored_by: str = "",
 ) -> dict[str, Any]:
     """Return an entry for pages and scripts. `names` is the path of its folder.
@@ -155,6 +158,7 @@ def describe(
         "owner": entry.owner,
         "is_team_folder": entry.is_team_folder,
         "is_shared": is_shared,
+        "is_starred": is_starred,
         "icon": icon(entry.name, is_folder),
         "url": url,
         "link": key and PREFIX + key,

@@ -15,6 +15,7 @@ from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
 from penncloud.services.files.home.addresses import Address, address_of, parse_address
+from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, TooDeep, Use
@@ -51,12 +52,17 @@ class _Item(msgspec.Struct, gc=False):
     entry: Entry
     names: tuple[str, ...]  # the path of its folder
     is_shared: bool
+    is_starred: bool
     stored_by: str
     owner_name: str = ""
 
     def described(self) -> dict[str, Any]:
         described = describe(
-            self.entry, self.names, is_shared=self.is_shared, stored_by=self.stored_by
+            self.entry,
+            self.names,
+            is_shared=self.is_shared,
+            is_starred=self.is_starred,
+            stored_by=self.stored_by,
         )
         if self.owner_name:
             described["owner_name"] = self.owner_name
@@ -66,7 +72,7 @@ class _Item(msgspec.Struct, gc=False):
 @frozen
 class _Page:
     folder: Folder
-    address: Address | None  # None for the root
+    crumbs: list[dict[str, str]]
     can_edit: bool
     denied: tuple[Use, ...]
     rows: Markup
@@ -123,10 +129,8 @@ class FolderPages(FilePages):
         place = await home.places.place(found.id)
         owner, start = place.tree.user, request.query.text("from", "")
         items, cursor = await self._list(request, home, found, owner, start)
-        address = None if found.id == ROOT else address_of(owner, found.id)
-        return _Page(
-            found, address, place.can_edit, place.denied, await self._render(items), cursor
-        )
+        crumbs = _crumbs(found, owner)
+        return _Page(found, crumbs, place.can_edit, place.denied, await self._render(items), cursor)
 
     async def _render(self, items: list[_Item]) -> Markup:
         macros: Any = self._context.templates.get_template("files/parts.html").module
@@ -150,10 +154,9 @@ class FolderPages(FilePages):
             request,
             "files/folder.html",
             folder=page.folder,
-            address=page.address,
             is_read_only=not page.can_edit,
             denied=page.denied,
-            crumbs=breadcrumbs(page.folder),
+            crumbs=page.crumbs,
             rows=page.rows,
             cursor=page.cursor,
             shows_tiles=request.cookie("penncloud_tiles") == "1",
@@ -179,7 +182,8 @@ class FolderPages(FilePages):
     ) -> tuple[list[_Item], str]:
         """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
         order, is_descending = _order(request)
-        listing, shared_ids = await both(
+        stars = Favourites(home.places.own)
+        listing, (shared_ids, _) = await both(
             list_sorted(
                 home,
                 folder.id,
@@ -189,11 +193,18 @@ class FolderPages(FilePages):
                 limit=limit,
                 with_hidden=wants_hidden(request),
             ),
-            home.shared_ids(folder.id),
+            both(home.shared_ids(folder.id), stars.load(())),
         )
+        await stars.load(listing.entries)
         names = folder.names
         items = [
-            _Item(each, names, each.id.rpartition(":")[2] in shared_ids, each.owner or owner)
+            _Item(
+                each,
+                names,
+                each.id.rpartition(":")[2] in shared_ids,
+                stars.includes(each),
+                each.owner or owner,
+            )
             for each in listing.entries
         ]
         shared = [each for each in items if each.entry.owner and not each.entry.is_team_folder]
@@ -218,20 +229,32 @@ class FolderPages(FilePages):
                 "folder": folder.id,
                 "is_read_only": not place.can_edit,
                 "denied": place.denied,
-                "crumbs": [
-                    {"name": name, "url": url, "id": each}
-                    for (name, url), each in zip(
-                        breadcrumbs(folder), (ROOT, *(each for each, _ in folder.path)), strict=True
-                    )
-                ],
+                "crumbs": _crumbs(folder, owner),
                 "entries": [each.described() async for each in paced(request.environment, items)],
                 "cursor": cursor,
             },
         )
 
 
+def _crumbs(folder: Folder, owner: str) -> list[dict[str, str]]:
+    """Return the folders from the root to this one. `page` is as in `describe`."""
+    ids = ROOT, *(each for each, _ in folder.path)
+    return [
+        {
+            "name": name,
+            "url": url,
+            "id": each,
+            "page": url if each == ROOT else f"{url}?id={address_of(owner, each).key}",
+        }
+        for (name, url), each in zip(breadcrumbs(folder), ids, strict=True)
+    ]
+
+
 def _size_bytes(found: _Page | Entry) -> int:
-    return found.rows.__sizeof__() + 500 * found.folder.depth if isinstance(found, _Page) else 0
+    if isinstance(found, Entry):
+        return 0
+    texts = [found.rows, *(text for each in found.crumbs for text in each.values())]
+    return sum(each.__sizeof__() for each in texts) + 500 * found.folder.depth
 
 
 def _order(request: WebRequest) -> tuple[Order, bool]:

@@ -141,12 +141,14 @@ class ShareDialog(FilePages):
             values = {"owner": owner, "is_team": await home.team_of(top.id) is not None}
             terms = (await home.places.shared(share_of(top))).terms
             values |= {"terms": terms, "last_day": last_day_of(terms.expires)}
+        origin = self._context.config.lb_url.rstrip("/")
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
             entry=entry,
             folder_url=url_of(folder.names),
-            link_url=f"{self._context.config.lb_url.rstrip('/')}/s/",
+            address=origin + await home.address(entry),
+            link_url=f"{origin}/s/",
             now=self._context.environment.now(),
             max_note=MAX_NOTE,
             max_label=MAX_LABEL,

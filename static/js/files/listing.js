@@ -8,6 +8,9 @@ const PAGE = 200;
 const MAX_PAGE = 500;
 // Estimated height of a row, for pages that were not visible yet.
 const ROW_REM = 2.85;
+// Folders whose rows are kept, to show them at once when the user returns.
+const MAX_KEPT = 10;
+const KEY_ACTIONS = { F2: "rename", Delete: "delete", s: "star" };
 
 export class Listing extends EventTarget {
   constructor(root) {
@@ -25,6 +28,10 @@ export class Listing extends EventTarget {
     this.isEverythingSelected = false; // including rows that are not loaded
     this.turn = Promise.resolve(); // the previous action, see inTurn()
     this.generation = 0; // changes with every folder, so that responses for the previous one are ignored
+    this.isLoaded = true; // whether the rows of the folder have arrived
+    this.kept = new Map(); // by the ids of folders that the user has left
+    this.unconfirmed = 0; // changes that the rows show before the server has made them
+    this.edits = 0; // counts those changes, so that older responses do not take them back
     this.listen();
     this.watchScrolling();
     this.changed();
@@ -54,12 +61,15 @@ export class Listing extends EventTarget {
 
   /** Return the selected entries, or null if another folder was opened meanwhile. */
   async selection() {
+    if (!this.isEverythingSelected) {
+      return this.selectedRows.map(entryOf);
+    }
     const selected = await this.inTurn(async (isCurrent) => {
       const entries = this.selectedRows.map(entryOf);
-      let cursor = this.isEverythingSelected ? this.cursor : "";
+      let cursor = this.cursor;
       while (cursor && isCurrent()) {
         const page = await this.fetch(this.folder, cursor, MAX_PAGE);
-        entries.push(...page.entries);
+        entries.push(...page.entries.map((entry) => ({ ...entry, isStarred: entry.is_starred })));
         cursor = page.cursor;
       }
       return isCurrent() ? entries : null;
@@ -85,48 +95,129 @@ export class Listing extends EventTarget {
     for (const each of this.headings) {
       each.ariaSort = each === heading ? (isDescending ? "descending" : "ascending") : null;
     }
-    return this.open(this.folder);
+    this.kept.clear();
+    this.startOver();
+    this.isLoaded = false;
+    return this.refresh();
   }
 
-  /** Show another folder. Return the first page of the response, or null if it is outdated. */
-  async open(folder) {
-    // Cancel earlier requests. Later ones wait for this folder.
+  /** Ignore the responses that are still expected. */
+  startOver() {
     this.generation += 1;
-    const opened = await this.inTurn(async (isCurrent) => {
-      const page = await this.fetch(folder, "");
-      if (!isCurrent()) {
-        return null;
-      }
-      this.folder = folder;
-      this.root.toggleAttribute("data-read-only", page.is_read_only);
-      this.root.dataset.denied = page.denied.join(" ");
-      this.root.querySelector("[data-no-downloads]").hidden = !page.denied.includes("download");
-      this.cursor = page.cursor;
-      this.show(page.entries.map((entry) => this.row(entry)));
-      this.lastClicked = null;
-      this.changed();
-      return page;
-    });
-    return opened ?? null;
+    this.turn = Promise.resolve();
   }
 
-  /** Reload the rows. Unchanged rows and their selection are kept. */
+  /** Change to another folder at once, with the rows that it had at the last visit, or none. Call `refresh` then. */
+  choose(folder) {
+    this.clearSelection();
+    if (this.isLoaded) {
+      const bodies = [...this.table.tBodies];
+      for (const [body, height] of bodies.map((each) => [each, each.offsetHeight])) {
+        body.style.containIntrinsicBlockSize = `auto ${height}px`;
+      }
+      const rights = { is_read_only: "readOnly" in this.root.dataset, denied: this.root.dataset.denied.split(" ") };
+      this.kept.set(this.folder, { bodies, rights, cursor: this.cursor });
+    }
+    const kept = this.kept.get(folder);
+    this.kept.delete(folder);
+    this.kept = new Map([...this.kept].slice(-MAX_KEPT));
+    this.startOver();
+    Object.assign(this, { folder, cursor: kept?.cursor ?? "", isLoaded: Boolean(kept), lastClicked: null });
+    this.table.replaceChildren(this.table.tHead, ...(kept?.bodies ?? []));
+    if (kept) {
+      this.showRights(kept.rights);
+    }
+    this.changed();
+  }
+
+  showRights({ is_read_only: isReadOnly, denied }) {
+    this.root.toggleAttribute("data-read-only", isReadOnly);
+    this.root.dataset.denied = denied.join(" ");
+    this.root.querySelector("[data-no-downloads]").hidden = !denied.includes("download");
+  }
+
+  /** Load the rows, and send the event "loaded" with the path. Unchanged rows and their selection are kept. */
   refresh() {
     return this.inTurn(async (isCurrent) => {
-      const wanted = Math.max(this.count, PAGE);
+      const [wanted, edits] = [this.isLoaded ? Math.max(this.count, PAGE) : PAGE, this.edits];
       const entries = [];
-      let cursor = "";
+      let page = { cursor: "" };
       do {
-        const page = await this.fetch(this.folder, cursor, Math.min(wanted - entries.length, MAX_PAGE));
+        page = await this.fetch(this.folder, page.cursor, Math.min(wanted - entries.length, MAX_PAGE));
         entries.push(...page.entries);
-        cursor = page.cursor;
-      } while (cursor && entries.length < wanted && isCurrent());
-      if (isCurrent()) {
+      } while (page.cursor && entries.length < wanted && isCurrent());
+      if (isCurrent() && !(this.isLoaded && (this.unconfirmed || edits !== this.edits))) {
+        Object.assign(this, { cursor: page.cursor, isLoaded: true });
+        this.showRights(page);
         this.update(entries);
-        this.cursor = cursor;
         this.changed();
+        this.dispatchEvent(new CustomEvent("loaded", { detail: page.crumbs }));
       }
     });
+  }
+
+  /** Keep the rows as they are until `promise` has settled. Then send the event "outdated". */
+  async hold(promise) {
+    this.unconfirmed += 1;
+    this.showBusy();
+    try {
+      return await promise;
+    } finally {
+      this.unconfirmed -= 1;
+      this.edits += 1;
+      this.showBusy();
+      this.dispatchEvent(new Event("outdated"));
+    }
+  }
+
+  showBusy() {
+    this.table.ariaBusy = this.unconfirmed || !this.isLoaded ? "true" : null;
+  }
+
+  /** Return the loaded rows of these entries, if their folder is shown. */
+  rowsOf(folder, entries) {
+    const names = new Set(entries.map((entry) => entry.name));
+    return folder === this.folder ? this.rows.filter((row) => names.has(row.dataset.name)) : [];
+  }
+
+  /** Take the rows of entries away. Return a function that puts them back. */
+  remove(folder, entries) {
+    const [before, removed] = [this.rows, new Set(this.rowsOf(folder, entries))];
+    if (!removed.size) {
+      return () => {};
+    }
+    const hasFocus = () => document.activeElement === document.body || this.root.contains(document.activeElement);
+    const first = before.findIndex((row) => removed.has(row));
+    const hadFocus = hasFocus();
+    for (const row of removed) {
+      checkboxOf(row).checked = false;
+      row.remove();
+    }
+    this.changed();
+    if (hadFocus) {
+      this.focus(this.rows[first] ?? before[first - 1]);
+    }
+    return () => {
+      if (folder === this.folder) {
+        const present = new Map(this.rows.map((row) => [row.dataset.name, row]));
+        const rows = before.map((row) => present.get(row.dataset.name) ?? (removed.has(row) && row)).filter(Boolean);
+        const hadFocusAgain = hasFocus();
+        this.show([...new Set([...rows, ...present.values()])]);
+        this.changed();
+        if (hadFocusAgain) {
+          this.focus(this.find(before[first].dataset.name));
+        }
+      }
+    };
+  }
+
+  /** Show the entry `name` as it is after a change. */
+  replace(folder, name, entry) {
+    for (const row of this.rowsOf(folder, [{ name }])) {
+      this.edits += 1;
+      row.replaceWith(this.row({ ...entry, is_starred: entryOf(row).isStarred }));
+      this.changed();
+    }
   }
 
   update(entries) {
@@ -137,7 +228,10 @@ export class Listing extends EventTarget {
       if (row) {
         // The version of an entry does not change with these.
         row.querySelector(".size").textContent = entry.size_text;
+        row.querySelector(".name a").href = entry.page;
+        row.querySelector('[data-do="download"]').href = entry.download;
         showSharing(row, entry);
+        showStar(row, entry.is_starred);
       }
       return row ?? this.row(entry);
     });
@@ -147,7 +241,7 @@ export class Listing extends EventTarget {
     const focused = document.activeElement?.closest?.("tr")?.dataset.name;
     this.show(rows);
     if (focused !== undefined && !this.table.contains(document.activeElement)) {
-      this.focus(this.find(focused) ?? rows[0]);
+      this.focus(this.find(focused) ?? rows[0], { preventScroll: true });
     }
   }
 
@@ -196,8 +290,8 @@ export class Listing extends EventTarget {
     this.changed();
   }
 
-  focus(row) {
-    row?.querySelector(".name a").focus();
+  focus(row, options) {
+    row?.querySelector(".name a").focus(options);
   }
 
   fetch(folder, cursor, limit = PAGE) {
@@ -211,7 +305,7 @@ export class Listing extends EventTarget {
     box.value = `${entry.version}:${entry.name}`;
     box.setAttribute("aria-label", `Select ${entry.name}`);
     const link = row.querySelector(".name a");
-    link.href = entry.preview || entry.url;
+    link.href = entry.page;
     if (entry.preview) {
       link.dataset.preview = entry.icon;
     }
@@ -221,6 +315,7 @@ export class Listing extends EventTarget {
     }
     link.querySelector("bdi").textContent = entry.name;
     showSharing(row, entry);
+    showStar(row, entry.is_starred);
     row.querySelector(".size").textContent = entry.size_text;
     showTime(row.querySelector("time"), new Date(entry.modified));
     for (const act of row.querySelectorAll(".act")) {
@@ -236,8 +331,10 @@ export class Listing extends EventTarget {
     // Called for every page that is loaded, so it must not iterate over all rows.
     const count = this.count;
     const selected = this.table.querySelectorAll("tbody input:checked").length;
-    this.table.hidden = !count;
-    this.empty.hidden = count > 0;
+    const isEmpty = !count && this.isLoaded && !this.cursor;
+    this.table.hidden = isEmpty;
+    this.empty.hidden = !isEmpty;
+    this.showBusy();
     this.more.hidden = !this.cursor;
     this.selectAllBox.checked = count > 0 && selected === count;
     this.selectAllBox.indeterminate = selected > 0 && selected < count;
@@ -301,9 +398,9 @@ export class Listing extends EventTarget {
       event.preventDefault();
       checkboxOf(row).checked = !checkboxOf(row).checked;
       this.checkboxClicked(checkboxOf(row), event.shiftKey);
-    } else if (row && (event.key === "F2" || event.key === "Delete")) {
+    } else if (row && !event.altKey && Object.hasOwn(KEY_ACTIONS, event.key)) {
       event.preventDefault();
-      const action = event.key === "F2" ? "rename" : "delete";
+      const action = KEY_ACTIONS[event.key];
       const isSelection = this.selectedRows.length > 0;
       this.dispatchEvent(new CustomEvent("act", { detail: { action, row: isSelection ? null : row } }));
     }
@@ -330,7 +427,7 @@ export class Listing extends EventTarget {
 }
 
 /** Return the previous or next row, even if it is in another <tbody>. */
-export function neighbour(row, side) {
+function neighbour(row, side) {
   const beyond = row.parentElement[`${side}ElementSibling`];
   const edge = side === "next" ? "firstElementChild" : "lastElementChild";
   const found = row[`${side}ElementSibling`] ?? beyond?.[edge] ?? null;
@@ -349,7 +446,12 @@ function tableBody(rows) {
 /** Return the entry of a row, with the fields that actions need. */
 export function entryOf(row) {
   const { name, version, kind, id, details } = row.dataset;
-  return { name, version, kind, id, details };
+  const isStarred = row.querySelector('[data-do="star"]').ariaPressed === "true";
+  return { name, version, kind, id, details, isStarred, page: row.querySelector(".name a").href };
+}
+
+export function showStar(row, isStarred) {
+  row.querySelector('[data-do="star"]').ariaPressed = String(isStarred);
 }
 
 /** Show who shares an entry with the user, or that the user shares it. */

@@ -103,6 +103,10 @@ def build(world):
     for thing in (OWN, SHARED, TEAM, LEFT, LENT):
         _learn_ids(world, thing)
         _add_links(world, thing)
+    for thing in (OWN, TEAM):
+        found = world.make(thing, "GET /file/picker?folder=$folder&q=$word")
+        world.define(thing, wanted=found.find(r'data-url="/f/([^"]+)" data-size'))
+        world.send("newcomer", "POST /file/ask id=$wanted", thing)
     # Others try to reach the folder that is not shared through the one that is.
     through, own = world.fill("$root", SHARED, EDITOR), world.fill("$folder", OWN, OWNER)
     world.define(OWN, folder=f"{through}:{own}")
@@ -197,6 +201,7 @@ PAGES = [
     changes("POST /files/tus", EDIT, TUS_NEW),
     sees("GET (/file/picker|/mail/files)?folder=$folder(|&q=$word)", READ),
     does("GET (/f/$address|/files/elsewhere?id=$address)", READ),
+    does(f"POST /file/(star|unstar) {ITEM}", READ),
     does('POST /chat/c/general/attachments/copy {"path": "$folder/a.txt"}', READ),
     does(f"POST /mail/save multipart token={'a' * 32}&cloud=$folder/a.txt", READ),
 ]
@@ -283,7 +288,7 @@ NEXTCLOUD = [
 ]
 HOME = [
     does("GET (/files/|/file/storage)", USERS),
-    sees("GET /file/recent", HOLD),
+    sees("GET /file/(recent|starred)", HOLD),
     changes("POST /file/storage/delete-versions", HOLD),
     does(f"OPTIONS (/files/tus|/dav|/remote.php/webdav|{NC}/files/$me)", USERS),
     does("HEAD /files/tus/$upload", HOLD, TUS),
@@ -329,6 +334,13 @@ ONE_FILE = [
     changes('POST /api/v1/links {"path": "/$path"}', SHARE),
     is_notified("share", MEMBERS, "single.txt"),
 ]
+REQUESTS = [
+    does(f"GET /file/ask?id=owner/{'0' * 32}", USERS),
+    does("POST /file/ask id=$wanted", USERS),
+    sees("GET /file/request?id=$wanted&user=newcomer", SHARE),
+    changes("POST /file/request id=$wanted&user=newcomer&role=view", SHARE),
+    is_notified("access_request", SHARE),
+]
 
 _FOLDERS = (OWN, SHARED, TEAM, LEFT)
 SECTIONS = [
@@ -336,6 +348,7 @@ SECTIONS = [
     Section("api", (*_FOLDERS, LENT), "files", API),
     Section("trash", (SHARED, TEAM, LENT), "files", TRASH),
     Section("shares", (SHARED, TEAM, LENT), "files", SHARES),
+    Section("requests", (OWN, TEAM), "files", REQUESTS),
     Section("links", (OWN, TEAM, LEFT), "files", LINKS),
     Section("webdav", _FOLDERS, "files", _webdav("/dav")),
     Section("old_webdav", [SHARED], "files", _webdav("/remote.php/webdav")),

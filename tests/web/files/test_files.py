@@ -131,7 +131,7 @@ class Pages(FilesCase):
         self.assertNotIn("<b>", page.text)
         for name, entry in (await self.client.entries()).items():
             self.assertEqual(entry["url"], "/files/" + quote(name, safe=""))
-            self.assertIn(f'href="{entry["url"]}"', page.text)
+            self.assertIn(f'href="{entry["url"]}?', page.text)
             inside = await self.browser.get(entry["url"], accept="text/html")
             self.assertEqual(inside.status, 200, name)
             [file] = (await self.client.entries(entry["id"])).values()

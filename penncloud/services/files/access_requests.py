@@ -1,0 +1,105 @@
+"""Asking for access to a file or folder whose address one has.
+
+A request is only a notification for those who may share the entry. It gives nothing: they answer it with an
+ordinary share, which tells the asker. The asker never learns whether the entry exists.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import TaskPool, gather
+from penncloud.services.base.notifications import Kind, Notification
+from penncloud.services.base.rights import Right
+from penncloud.services.base.throttle import Limit
+from penncloud.services.common import Common
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.service import Files
+from penncloud.services.files.shares.shares import unmount
+from penncloud.services.files.tree.entries import if_exists
+from penncloud.services.files.tree.rows import FILES
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.grants import member_right
+from penncloud.services.identity.groups import find_group
+
+REQUESTS: Final = Kind("access_request", "Requests for access to your files")
+REQUEST_LIMIT: Final = Limit("access-request", events=20, window_s=86_400)
+# Of a larger team, so many members are told, the managers first.
+MAX_TOLD: Final = 50
+_USERS_AT_ONCE: Final = 8
+
+
+def _prefix(address: Address, asker: str) -> str:
+    return f"files/request/{address.key}/{asker}/"
+
+
+@frozen
+class AccessRequests:
+    _common: Common
+    _files: Files
+
+    async def ask(self, user: str, address: Address) -> None:
+        """Tell those who may share an entry that a user wants it, at most once a day. Raises TooManyAttempts.
+
+        A user who has only removed a share from the own files gets it back instead.
+        """
+        await self._common.throttle.check(REQUEST_LIMIT, user)
+        await self._common.throttle.add(REQUEST_LIMIT, user)
+        if await if_exists(self._files.home(user).find_address(address)):
+            return
+        found = await if_exists(self._files.tree(address.owner).find_id(address.entry_id))
+        if found is None or found[1].owner:
+            return
+        folder, entry = found
+        if shared := await self._shared_with(user, address.owner, [*dict(folder.path), entry.id]):
+            await unmount(self._files.as_owner(user), shared)
+            await self._files.shares(address.owner).mount_for_member(shared, user)
+            return
+        day = int(self._common.environment.now() // REQUEST_LIMIT.window_s)
+        notification = Notification(
+            f"{_prefix(address, user)}{day}",
+            REQUESTS.name,
+            f"{(await self._common.people.get(user)).label} asks for access to a {entry.kind}",
+            entry.name,
+            f"/file/request?id={address.key}&user={user}",
+            user,
+        )
+        pool = TaskPool(_USERS_AT_ONCE)
+        for each in (await self._sharers(address.owner))[:MAX_TOLD]:
+            await pool.start(self._common.notifications.add, each, notification)
+        await pool.finish()
+
+    async def decline(self, user: str, address: Address, asker: str) -> None:
+        """Remove a request from the notifications of a user. The asker is not told."""
+        await self._common.notifications.clear(user, _prefix(address, asker))
+
+    async def unanswered(self, user: str, stored: Sequence[Notification]) -> list[Notification]:
+        """Return the requests that a user can still answer, the latest for each asker and entry."""
+        latest = {each.url: each for each in stored}.values()
+        return list(filter(None, await gather(self._if_open(user, each) for each in latest)))
+
+    async def _if_open(self, user: str, request: Notification) -> Notification | None:
+        _, _, owner, entry_id, asker, _ = request.key.split("/")
+        account = await find_account(self._common.table, asker)
+        if account is None or account.disabled or user not in await self._sharers(owner):
+            return None
+        found = await if_exists(self._files.tree(owner).find_id(entry_id))
+        if found is None or await self._shared_with(asker, owner, [*dict(found[0].path), entry_id]):
+            return None
+        return replace(request, text=found[1].name)
+
+    async def _sharers(self, owner: str) -> list[str]:
+        group = await find_group(self._common.table, owner)
+        if group is None:
+            return [owner]
+        editors = [each for each in group.members if member_right(group, each) >= Right.EDIT]
+        return sorted(editors, key=lambda x: x not in group.managers) if group.has_folder else []
+
+    async def _shared_with(self, user: str, owner: str, path: Sequence[str]) -> str:
+        """Return the first id of a path to which a user has a right, or ""."""
+        accesses = await self._common.grants.accesses(FILES, {owner: list(path)}, user)
+        return next((each for each in path if accesses[owner, each].right), "")

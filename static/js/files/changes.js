@@ -1,0 +1,206 @@
+// Changes of files and folders. The list shows them at once, and `z` undoes them.
+//
+// The methods take entries and the id of their folder, which need not be shown any more.
+
+import { postJson } from "../http.js";
+import { act, showNotice } from "../notice.js";
+import { askName, choose } from "./dialogs.js";
+import { showStar } from "./listing.js";
+
+// Entries in one request: few enough to show progress. The server accepts up to 500.
+const BATCH = 100;
+// A request for so few entries is small enough to outlast the page.
+const MAX_KEPT_ALIVE = 10;
+const MAX_REFUSALS = 5;
+
+const describe = (entries) => (entries.length === 1 ? `“${entries[0].name}”` : `${entries.length} items`);
+const itemsOf = (entries) => entries.map(({ name, version }) => ({ name, version }));
+const anyVersion = (entries) => entries.map(({ name }) => ({ name, version: "" }));
+const post = (url, json, count) => postJson(url, json, { keepalive: count <= MAX_KEPT_ALIVE });
+
+/** Return the shared folder or team folder that contains a folder, or "" for the user's own. */
+const shareOf = (folderId) => folderId.slice(0, folderId.indexOf(":") + 1);
+
+function* batches(list, size = BATCH) {
+  for (let start = 0; start < list.length; start += size) {
+    yield [list.slice(start, start + size), start];
+  }
+}
+
+async function pickFolder(options) {
+  return (await import("./picker.js")).pickFolder(options);
+}
+
+export class Changes {
+  #listing;
+  #page;
+
+  /** `page` has `showProblem(text)` and `showProgress(text)`. */
+  constructor(listing, page) {
+    this.#listing = listing;
+    this.#page = page;
+  }
+
+  delete(entries, folder) {
+    // Folders that others share have ids with a colon. Before it, that of a team folder ends with "team".
+    const others = folder.includes("team:") ? "the team's trash" : "the owner's trash";
+    this.#takeAway(entries, folder, {
+      text: (some) => `${describe(some)} moved to ${folder.includes(":") ? others : "trash"}`,
+      send: () => this.#send("/file/delete", entries, { folder }),
+      undo: ({ trashIds }) => restore(trashIds),
+    });
+  }
+
+  async askToMove(entries, folder) {
+    const without = new Set(entries.map((entry) => entry.id));
+    const warning = (id) => (shareOf(id) === shareOf(folder) ? "" : "Files that move to another owner lose their shares and links.");
+    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without, refused: folder, warning });
+    if (target) {
+      await this.move(entries, folder, target);
+    }
+  }
+
+  /** `target` is { id, name }. */
+  async move(entries, folder, target) {
+    if (shareOf(target.id) === shareOf(folder) || await acceptsEndings(entries, folder, target)) {
+      this.#takeAway(entries, folder, {
+        text: (some) => `${describe(some)} moved to “${target.name}”`,
+        send: () => this.#send("/file/move", entries, { folder, target: target.id }),
+        undo: ({ done }) => this.#send("/file/move", anyVersion(done), { folder: target.id, target: folder }),
+      });
+    }
+  }
+
+  async askToCopy(entries, folder) {
+    const without = new Set(entries.map((entry) => entry.id).filter(Boolean));
+    const target = await pickFolder({ title: `Copy ${describe(entries)} to…`, action: "Copy here", start: folder, without });
+    if (target) {
+      showNotice(`Copying ${describe(entries)} to “${target.name}”…`);
+      this.#listing.clearSelection();
+      try {
+        // One at a time, because large files take a while.
+        const { done } = await this.#listing.hold(this.#send("/file/copy", entries, { folder, target: target.id }, 1));
+        showNotice(`${describe(done)} copied to “${target.name}”`);
+      } catch (error) {
+        showNotice(`That did not work. ${error.message}`);
+      }
+    }
+  }
+
+  /** The dialog waits for the server, so that a refused name can be corrected. */
+  async rename({ name, version }, folder) {
+    const send = async (old, newName) => (await postJson("/file/rename", { folder, name: old.name, version: old.version, new_name: newName })).entry;
+    const show = (oldName, entry) => {
+      this.#listing.replace(folder, oldName, entry);
+      this.#listing.focus(this.#listing.find(entry.name));
+    };
+    const renamed = await askName({
+      title: "Rename", label: `New name for “${name}”`, value: name, action: "Rename",
+      act: (newName) => this.#listing.hold(send({ name, version }, newName)),
+    });
+    if (!renamed || renamed.name === name) {
+      this.#listing.focus(this.#listing.find(name));
+      return;
+    }
+    show(name, renamed);
+    showNotice(`“${name}” renamed to “${renamed.name}”`, () => this.#act({
+      apply() {},
+      revert() {},
+      send: async () => show(renamed.name, await send({ name: renamed.name, version: "" }, name)),
+    }));
+    await this.#listing.refresh();
+  }
+
+  /** Give the entries a star, or remove the stars if all have one. */
+  star(entries, folder) {
+    const isAdding = entries.some((entry) => !entry.isStarred);
+    const changed = entries.filter((entry) => entry.isStarred !== isAdding);
+    const show = (isStarred) => this.#listing.rowsOf(folder, changed).forEach((row) => showStar(row, isStarred));
+    const send = async (isStarred) => {
+      for (const [some] of batches(changed)) {
+        await post(isStarred ? "/file/star" : "/file/unstar", { folder, items: anyVersion(some) }, some.length);
+      }
+    };
+    this.#act({
+      text: isAdding ? `${describe(changed)} starred` : `Star removed from ${describe(changed)}`,
+      apply: () => show(isAdding),
+      revert: () => show(!isAdding),
+      send: () => send(isAdding),
+      undo: () => send(!isAdding),
+    });
+  }
+
+  /** Like `act`, and the list is not reloaded while the server lags behind it. */
+  #act({ undo, ...action }) {
+    return this.#listing.hold(act({ ...action, undo: undo && ((answer) => this.#listing.hold(undo(answer))) }));
+  }
+
+  #takeAway(entries, folder, { text, send, undo }) {
+    let putBack;
+    this.#act({
+      text: text(entries),
+      apply: () => (putBack = this.#listing.remove(folder, entries)),
+      revert: () => putBack(),
+      undo,
+      send: async () => {
+        const answer = await send();
+        if (answer.done.length < entries.length) {
+          showNotice(text(answer.done), () => this.#act({ apply() {}, revert() {}, send: () => undo(answer) }));
+        }
+        return answer;
+      },
+    });
+  }
+
+  /** Send some entries at a time. Return those that are `done`, and their `trashIds`. Throws if all are refused. */
+  async #send(url, entries, options, size) {
+    const [refused, trashIds] = [[], []];
+    try {
+      for (const [some, start] of batches(entries, size)) {
+        this.#page.showProgress(start ? `${start} of ${entries.length} done…` : "");
+        const answer = await post(url, { ...options, items: itemsOf(some) }, some.length);
+        refused.push(...answer.refused);
+        trashIds.push(...answer.trash_ids);
+      }
+    } finally {
+      this.#page.showProgress("");
+    }
+    const names = new Set(refused.map((each) => each.name));
+    const done = entries.filter((entry) => !names.has(entry.name));
+    const rest = refused.length > MAX_REFUSALS ? ` And ${refused.length - MAX_REFUSALS} more.` : "";
+    const reasons = refused.slice(0, MAX_REFUSALS).map((each) => each.error).join(" ") + rest;
+    if (!done.length) {
+      throw new Error(reasons);
+    }
+    if (refused.length) {
+      this.#page.showProblem(`${done.length} of ${entries.length} done. ${reasons}`);
+    }
+    return { done, trashIds };
+  }
+}
+
+async function restore(trashIds) {
+  for (const [ids] of batches(trashIds)) {
+    const { refused } = await post("/file/trash/restore", { ids }, ids.length);
+    if (refused.length) {
+      throw new Error(refused[0].error);
+    }
+  }
+}
+
+/** Name the shares and links that a move would end, which no undo brings back. Return whether to move. */
+async function acceptsEndings(entries, folder, target) {
+  const endings = [];
+  for (const [some] of batches(entries)) {
+    endings.push(...(await postJson("/file/endings", { folder, target: target.id, items: itemsOf(some) })).would_end);
+  }
+  if (!endings.length) {
+    return true;
+  }
+  const { value } = await choose({
+    title: `Move ${describe(entries)} to “${target.name}”?`,
+    text: ["The files get another owner, so these end:", ...endings.map((each) => `• ${each}`)].join("\n"),
+    choices: [["", "Cancel", "quiet"], ["move", "Move", "primary"]],
+  });
+  return value === "move";
+}

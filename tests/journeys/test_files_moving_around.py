@@ -1,0 +1,166 @@
+"""Moving between folders, immediate changes, dragging, stars and lasting addresses."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from playwright.sync_api import Locator, Page, expect
+
+from tests.journeys.browser import Visitor
+from tests.journeys.journey import Journey
+
+# A path with a slash at its end is a folder.
+_CREATE = """async (paths) => {
+  const csrf = document.querySelector("meta[name=csrf]").content;
+  const headers = {"x-csrf-token": csrf, accept: "application/json"};
+  const ids = {"": "root"};
+  for (const path of paths) {
+    const [, above, name, isFolder] = path.match(/^(.*\\/)?([^/]+)(\\/)?$/);
+    const query = new URLSearchParams({folder: ids[above ?? ""], name});
+    const answer = await (isFolder
+      ? fetch("/file/folder", {method: "POST", headers, body: query})
+      : fetch(`/file/content?${query}`, {method: "PUT", headers, body: name}));
+    ids[path] = (await answer.json()).entry.id;
+  }
+}"""
+
+
+def row(page: Page, name: str) -> Locator:
+    return page.locator(f'tr[data-name="{name}"]')
+
+
+def link(page: Page, name: str) -> Locator:
+    return row(page, name).locator(".name a")
+
+
+def wait_for_server(page: Page) -> None:
+    expect(page.locator("[data-listing][aria-busy]")).to_have_count(0)
+
+
+class MovingAroundJourney(Journey):
+    def user_with(self, name: str, *paths: str) -> Visitor:
+        visitor = self.new_user(name)
+        visitor.page.goto(self.origin(visitor) + "/files/")
+        visitor.page.evaluate(_CREATE, paths)
+        visitor.page.reload()
+        return visitor
+
+    def test_folders_keep_their_place_and_keys_act_on_the_chosen_one(self) -> None:
+        many = [f"Work/{number}/" for number in range(25)]
+        visitor = self.user_with("fenja", "Work/", *many, "Work/24/deep.txt")
+        page = visitor.page
+        visitor.slow_down()
+        page.evaluate("window.isSamePage = true")
+        link(page, "Work").click()
+        link(page, "24").focus()
+        position = page.evaluate("scrollY")
+        self.assertGreater(position, 0)
+
+        # Before the folder has arrived, no row can be deleted, and an upload goes into it.
+        page.route("**/file/list?*", lambda _: None)
+        page.keyboard.press("Enter")
+        page.keyboard.press("Delete")
+        expect(page.get_by_role("heading", name="24")).to_be_visible()
+        page.get_by_label("Files to upload").set_input_files(
+            {"name": "new.txt", "mimeType": "text/plain", "buffer": b"new"}
+        )
+        expect(page.locator("[data-uploads-title]")).to_contain_text("uploaded")
+        page.unroute("**/file/list?*")
+        expect(row(page, "new.txt")).to_be_visible()
+        expect(link(page, "deep.txt")).to_be_focused()
+        page.get_by_role("region", name="Uploads").get_by_label("Close").click()
+
+        page.go_back()
+        expect(link(page, "24")).to_be_focused()
+        self.assertEqual(page.evaluate("scrollY"), position)
+        page.go_forward()
+        link(page, "deep.txt").click()
+        expect(page).to_have_url(re.compile(r"/Work/24/deep.txt\?preview=1&id=fenja/"))
+        expect(page.get_by_role("heading", name="deep.txt")).to_be_visible()
+        page.go_back()
+        page.locator("[data-crumbs]").get_by_role("link", name="Work").click()
+        expect(link(page, "24")).to_be_focused()
+        self.assertTrue(page.evaluate("window.isSamePage"))
+
+        page.locator('.apps [href="/contacts"]').dispatch_event("click")  # without scrolling
+        page.wait_for_url("**/contacts*")
+        page.locator('.apps [href^="/files"]').click()
+        expect(page.get_by_role("heading", name="Work")).to_be_visible()
+        expect(row(page, "24")).to_be_in_viewport()
+
+    def test_changes_show_at_once_and_are_undone_or_taken_back(self) -> None:
+        visitor = self.user_with("gisela", "Box/", "Box/c.txt", "a.txt", "b.txt", "c.txt")
+        page, names = visitor.page, visitor.page.locator("tbody .name bdi")
+        visitor.slow_down()
+        link(page, "a.txt").focus()
+        for key in ("Delete", "Delete"):
+            page.keyboard.press(key)
+        self.assertEqual(names.all_inner_texts(), ["Box", "c.txt"])
+        page.keyboard.press("z")
+        self.assertEqual(names.all_inner_texts(), ["Box", "b.txt", "c.txt"])
+        page.keyboard.press("s")
+        expect(page.get_by_label("Star b.txt")).to_have_attribute("aria-pressed", "true")
+        wait_for_server(page)
+        self.check_page(visitor)
+
+        link(page, "c.txt").drag_to(row(page, "Box"))
+        expect(page.locator("[data-notice]")).to_contain_text("That did not work.")
+        expect(names).to_have_text(["Box", "b.txt", "c.txt"])
+        row(page, "b.txt").locator(".size").drag_to(row(page, "Box"))
+        expect(names).to_have_text(["Box", "c.txt"])
+        wait_for_server(page)
+        link(page, "Box").click()
+        link(page, "b.txt").press("F2")
+        page.keyboard.type("z")
+        page.keyboard.press("Enter")
+        expect(link(page, "z.txt")).to_be_focused()
+        page.keyboard.press("z")
+        link(page, "b.txt").drag_to(page.locator("[data-crumbs] a"))
+        expect(names).to_have_text(["c.txt"])
+        wait_for_server(page)
+
+        folder = Path(self.mktemp()) / "Trip"
+        (folder / "day 1" / "noon").mkdir(parents=True)
+        (folder / "day 1" / "noon" / "lunch.txt").write_text("soup")
+        with page.expect_file_chooser() as chooser:
+            page.get_by_role("button", name="Upload folder").click()
+        chooser.value.set_files(folder)
+        expect(page.locator("[data-uploads-title]")).to_contain_text("uploaded")
+        stored = page.request.get(self.origin(visitor) + "/files/Box/Trip/day%201/noon/lunch.txt")
+        self.assertEqual(stored.text(), "soup")
+
+        page.get_by_role("link", name="Starred").click()
+        expect(page.locator(".found tbody bdi")).to_have_text(["b.txt", "Files"])
+        self.check_page(visitor)
+        with page.expect_response("**/file/unstar"):
+            page.get_by_label("Star b.txt").click()
+        page.reload()
+        expect(page.get_by_text("No starred files")).to_be_visible()
+
+    def test_address_bar_leads_to_a_request_and_then_to_the_folder(self) -> None:
+        owner = self.user_with("heidrun", "Work/", "Work/Plans/", "Work/Plans/may.txt")
+        guest, page = self.new_user("isidor"), owner.page
+        owner.context.grant_permissions(["clipboard-read", "clipboard-write"])
+        link(page, "Work").click()
+        link(page, "Plans").click()
+        page.get_by_label("Copy link to may.txt").click()
+        expect(page.locator("[data-notice]")).to_contain_text("Link copied")
+        copied, address = page.evaluate("navigator.clipboard.readText()"), page.url
+
+        with guest.ignoring("404"):
+            guest.page.goto(address)
+            self.check_page(guest)
+            guest.page.get_by_role("button", name="Request access").click()
+            expect(guest.page.get_by_role("heading", name="Request sent")).to_be_visible()
+        page.goto(self.origin(owner) + "/notifications")
+        page.get_by_role("main").get_by_role("link", name="isidor asks for access").click()
+        expect(page.get_by_role("heading", name="Give access?")).to_be_visible()
+        self.check_page(owner)
+        page.get_by_role("button", name="Allow viewing").click()
+        expect(page.get_by_text("isidor has access")).to_be_visible()
+
+        guest.page.goto(address)
+        expect(row(guest.page, "may.txt")).to_be_visible()
+        guest.page.goto(copied)
+        expect(guest.page.get_by_role("region", name="Content")).to_contain_text("may.txt")
