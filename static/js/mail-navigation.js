@@ -115,7 +115,8 @@ function show(page) {
 }
 
 export const navigation = new Navigation({
-  owns: ({ pathname }) => isMessage(pathname) || isList(pathname),
+  // A result of the search field opens with the list of its own folder.
+  owns: ({ pathname }, link) => (isMessage(pathname) || isList(pathname)) && !link?.closest("[data-suggestions]"),
   choose,
   load: (url, signal) => (isMessage(url.pathname) ? loadMessage(url, signal) : null), // Lists load themselves.
   show,

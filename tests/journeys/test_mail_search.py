@@ -49,3 +49,7 @@ class MailSearchJourney(Journey):
         field.press("Enter")
         results.first.get_by_role("link").click()
         expect(page.get_by_role("heading", name="Invoice")).to_be_visible()
+        page.goto(self.origin(mia) + "/mail/trash")
+        page.get_by_role("combobox", name="Search mail and more").fill("garden")
+        page.get_by_role("option", name="Garden party").first.click()
+        expect(results.filter(has=page.locator("[aria-current]"))).to_contain_text("Garden party")
