@@ -103,7 +103,7 @@ class SavedMessages:
             await self._common.notifications.withdraw(user, reminder_key(channel_id, message_id))
 
     async def of(self, user: str) -> list[SavedMessage]:
-        """Return those that a user may read: first those with reminders by time, then the latest."""
+        """Return the saved messages that a user may read. Reminders are first by time, then the latest."""
         savings = {each.key: each.value for each in await self._stored(user)}
         found = [
             SavedMessage(access.channel, message, savings[access.channel.id, message.id])
