@@ -1,5 +1,7 @@
 """Threads, saved messages, forwarding and previews of links, through their routes."""
 
+from urllib.parse import quote
+
 from penncloud.services.chat.model import GENERAL, GENERAL_ID
 from tests.harness.chat import latest, say
 from tests.web.chat.test_messages import PAGE, MessagesCase, shown
@@ -71,3 +73,14 @@ class ViewTests(MessagesCase):
         ada = await self.log_in("ada")
         self.assertEqual(await self.ask(ada, "/chat/previews", {"links": links}), (200, [""] * 5))
         self.assertEqual((await self.ask(ada, "/chat/previews", {"links": links * 5}))[0], 422)
+
+    async def test_only_readers_get_the_previews_of_files_and_events(self):
+        home = self.cloud.files.home("ada")
+        folder = await home.create_folder("root", "Budget")
+        event = {"title": "Review", "start": "2023-11-16T10:00:00", "end": "2023-11-16T11:00:00"}
+        uid = (await self.ada.call("POST", "/calendars/default/events", event))["uid"]
+        body = {"links": [await home.address(folder), f"/calendar/event?uid={quote(uid)}"]}
+        _, previews = await self.ask(await self.log_in("ada"), "/chat/previews", body)
+        self.assertRegex(" ".join(previews), "Budget.*Review")
+        grace = await self.log_in("grace")
+        self.assertEqual(await self.ask(grace, "/chat/previews", body), (200, ["", ""]))
