@@ -42,12 +42,6 @@ picker.querySelector('[role="listbox"]').addEventListener("click", (event) => {
   }
 });
 
-form.elements.note.addEventListener("keydown", (event) => {
-  if (event.key === "Enter" && !event.shiftKey && !event.isComposing) {
-    event.preventDefault();
-    form.requestSubmit();
-  }
-});
 form.addEventListener("reset", () => dialog.close());
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
