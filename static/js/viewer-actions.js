@@ -1,5 +1,6 @@
 // What the viewer can do with a file in Files: share it, copy its link, and restore a version.
 
+import { copyLink } from "./files/copy-link.js";
 import { isPlainClick, loadPage } from "./navigation.js";
 import { showNotice } from "./notice.js";
 
@@ -8,13 +9,6 @@ const showError = (error) => showNotice(`That did not work. ${error.message}`);
 async function share(link) {
   const query = new URLSearchParams(link.search);
   await (await import("./files/share.js")).share(query.get("folder"), query.get("name"));
-}
-
-async function copyLink(path) {
-  const url = location.origin + path;
-  // Only secure pages have the clipboard.
-  const isCopied = await navigator.clipboard?.writeText(url).then(() => true, () => false);
-  showNotice(isCopied ? "Link copied. It works for everybody who has access." : `Copy this link: ${url}`);
 }
 
 /** Submit a form that restores a version, and show the file at `url`. The answer has such a form for the replaced version. */

@@ -78,7 +78,7 @@ def render_notebook(text: str, address: markdown.Address) -> str:
 
 
 class _Writer:
-    """Writes one notebook, and counts what is left of its limits."""
+    """Writes one notebook as HTML, within the limits for its parts, text and images."""
 
     def __init__(self, lexer: Lexer | None, address: markdown.Address) -> None:
         self._lexer = lexer
