@@ -63,6 +63,16 @@ class CalendarReceiver(Protocol):
         """
 
 
+class ClusterSetup(Protocol):
+    async def progress(self) -> tuple[bool, bool]:
+        """Return whether the cloud's DNS is set up, and whether it has several machines."""
+
+
+class BackupSetup(Protocol):
+    async def is_set_up(self) -> bool:
+        """Return whether the cloud has a plan for backups, or a backup."""
+
+
 class BirthdayCalendar(Protocol):
     async def show(self, user: str, birthdays: Collection[tuple[str, int, int, int]]) -> None:
         """Show just these names, years (0 if unknown), months and days, as far as limits allow."""

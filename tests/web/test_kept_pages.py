@@ -68,6 +68,7 @@ class KeptPageTests(_Case):
         )
 
     def test_new_mail_does_not_make_the_home_page_read_its_other_parts(self):
+        world().send(OWNER, "POST /account/checklists/hide checklist=user", servers=self.servers)
         for _ in range(3):
             self.get("/")
         receive(self.servers, OWNER)

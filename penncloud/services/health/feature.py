@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -10,6 +10,7 @@ from penncloud.services.base.notifications import Source
 from penncloud.services.common import Common
 from penncloud.services.health.announcements import HealthNotifications
 from penncloud.services.health.checks import Checks
+from penncloud.services.health.setup import Setup
 from penncloud.services.health.status import HEALTH, Health
 from penncloud.services.health.watch import WATCH, Watch
 
@@ -24,6 +25,10 @@ class HealthFeature(Feature):
         super().__init__(common.table)
         self._common = common
         self.health = Health(common, Checks(common, common.http))
+        self._setup = Setup(common, self.health)
+
+    def offers(self) -> Sequence[object]:
+        return (self._setup,)
 
     def notification_source(self) -> Source:
         return HealthNotifications(self._common)

@@ -5,18 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal, get_args
 
-from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import MARK, valid_until
-from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.common import Common
-from penncloud.services.health.feature import HealthFeature
-from penncloud.services.health.latest import Latest
+from penncloud.services.cooperation import BackupSetup, ClusterSetup
 from penncloud.services.identity.accounts import ACCOUNT, Account, account_in
 from penncloud.services.identity.profiles import PROFILE
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.services.mail.feature import MailFeature
-from penncloud.store.coordinator.machines import by_machine
 
 Checklist = Literal["user", "administrator"]
 CHECKLISTS: Final[tuple[Checklist, ...]] = get_args(Checklist)
@@ -25,8 +21,6 @@ Steps = Mapping[str, bool]
 
 # An account is new for so long.
 NEW_S: Final = 30 * 86_400.0
-# The home page waits no longer for the coordinators.
-_PATIENCE_S: Final = 0.5
 _PHONES: Final = ("Android", "iPhone", "iPad")
 
 _HIDDEN: Final = USER_ROWS.columns(
@@ -39,7 +33,6 @@ class FirstSteps:
 
     def __init__(self, common: Common) -> None:
         self._common = common
-        self._cluster_steps = Latest(common.environment.reactor, self._read_cluster_steps)
 
     async def of(self, user: str) -> tuple[Account | None, Mapping[Checklist, Steps]]:
         """Return the account, and the checklists that its user sees. Without any, this makes one read."""
@@ -80,25 +73,14 @@ class FirstSteps:
 
     async def _administrator_steps(self, account: Account) -> Steps:
         common = self._common
-        valid_until(0)  # The coordinators have no rows.
-        (names, (plan, state)), has_records = await both(
-            both(common.accounts.find_names("", 2), common.feature(BackupPlanFeature).plans.read()),
-            common.feature(HealthFeature).health.has_passed_dns(),
+        (names, has_backups), (has_dns, has_machines) = await both(
+            both(common.accounts.find_names("", 2), common.offered(BackupSetup).is_set_up()),
+            common.offered(ClusterSetup).progress(),
         )
-        await self._cluster_steps.refresh(0, _PATIENCE_S)
-        outcome = self._cluster_steps.outcome
-        has_provider, has_machines = outcome if isinstance(outcome, tuple) else (False, False)
         return {
             "password": not account.default_password,
-            "dns": has_provider or has_records,
+            "dns": has_dns,
             "people": len(names) > 1,
-            "backups": plan is not None or state.latest is not None,
+            "backups": has_backups,
             "machines": has_machines,
         }
-
-    async def _read_cluster_steps(self) -> tuple[bool, bool]:
-        """Return whether a DNS provider is connected, and whether the cloud has several machines."""
-        directory = self._common.directory
-        assert directory is not None
-        report, view = await both(read_dns_report(directory), directory.view())
-        return report is not None, len(by_machine(view.nodes)) > 1

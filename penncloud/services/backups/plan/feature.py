@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -37,6 +37,9 @@ class BackupPlanFeature(Feature):
         self._common = common
         self._run_at_agent = run
         self.plans = BackupPlans(common)
+
+    def offers(self) -> Sequence[object]:
+        return (self.plans,)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {BACKUP: self._follow_plan}

@@ -25,6 +25,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import Job, JobKind
 from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.common import Common
+from penncloud.services.cooperation import BackupSetup
 from penncloud.store.coordinator.machines import by_machine
 from penncloud.store.table import (
     IfVersion,
@@ -69,7 +70,7 @@ class _Cells:
     state: State
 
 
-class BackupPlans:
+class BackupPlans(BackupSetup):
     """The methods raise Unavailable."""
 
     def __init__(self, common: Common) -> None:
@@ -80,6 +81,10 @@ class BackupPlans:
     async def read(self) -> tuple[StoredPlan | None, State]:
         cells, _ = await self._read()
         return cells.stored, cells.state
+
+    async def is_set_up(self) -> bool:
+        stored, state = await self.read()
+        return stored is not None or state.latest is not None
 
     async def status(self) -> BackupStatus:
         stored, state = await self.read()
