@@ -3,7 +3,7 @@
 // The first import restores the fields, before the editor reads them.
 import { mailUrl } from "./mail-place.js";
 import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
-import { pickFiles } from "./file-picker.js";
+import { pickFiles } from "./files/picker.js";
 import { RequestFailed, csrf, repeating, sendWatched } from "./http.js";
 import { connectText, focusText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
 import "./people-field.js";

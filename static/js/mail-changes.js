@@ -36,7 +36,7 @@ async function send(change) {
 }
 
 /** Run a change to its end, and return the last notice. The server tells after each second how far it is. */
-async function run(change) {
+export async function run(change) {
   for (let hasProgress = false; ; hasProgress = true) {
     const notice = await send(change);
     const progress = notice.querySelector("progress");

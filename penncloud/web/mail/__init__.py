@@ -8,7 +8,7 @@ from functools import partial
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
-from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.folders import DRAFTS, BadFolder
 from penncloud.services.mail.sending.drafts import AlreadySent
 from penncloud.services.mail.sending.outbox import TooLarge
 from penncloud.web.core.application import Application
@@ -23,12 +23,14 @@ from penncloud.web.mail import (
     _mta_sts,
     _rules_api,
 )
+from penncloud.web.mail._actions import ActionPages
 from penncloud.web.mail._api import api
 from penncloud.web.mail._apps import mail_servers as mail_servers
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._places import Places, folder_path, place_of
@@ -80,7 +82,15 @@ def mount(app: Application, context: WebContext) -> None:
 
     _mount_settings(places, context)
     _invitations.InvitationPages(context).mount(places)
+    LaterPages(context).mount(places)
+    ActionPages(context).mount(places)
+    _mount_writing(places, context, mailbox)
+    RecipientPages(context).mount(app)
 
+
+def _mount_writing(places: Places, context: WebContext, mailbox: MailboxPages) -> None:
+    get, post = places.route, partial(places.route, methods=["POST"])
+    message = "/<folder_id>/<int:uid>"
     compose = ComposePages(context)
     get_form = partial(get, is_for_readers=False)
     get_form("/compose")(compose.compose)
@@ -88,10 +98,10 @@ def mount(app: Application, context: WebContext) -> None:
     get("/drafts/<int:uid>")(_draft_page(compose, mailbox))
     for how in ("reply", "reply-all", "forward", "edit"):
         get_form(f"{message}/{how}", defaults={"how": how})(compose.page_from)
-    RecipientPages(context).mount(app)
     max_bytes = context.cluster.max_message_bytes
     post_draft = partial(post, streamed=True, csrf_in_body=True, max_body_bytes=max_bytes)
     post_draft("/send")(compose.send)
+    post_draft("/schedule", defaults={"is_later": True}, errors={BadFolder: 409})(compose.send)
     post_draft("/save")(compose.save)
     post_draft("/discard")(compose.discard)
     post_draft("/convert")(compose.convert)

@@ -10,13 +10,13 @@ from penncloud.platform.sizes import size_text
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.contents import Item
-from penncloud.services.previews.renderer import CannotRender
-from penncloud.web.core.application import see_other
+from penncloud.services.previews.renderer import CannotRender, Kind
+from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import download_type
 from penncloud.web.files import MAX_TEXT_BYTES, icon, viewer_page
-from penncloud.web.mail._messages import MessagePages, ParsedMessage, preview_type
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, preview_type
 from penncloud.web.mail._places import place_of
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
@@ -31,8 +31,8 @@ class AttachmentPages(MessagePages):
     ) -> bytes | None:
         """Send an attachment as a download.
 
-        With `?view=1`, browsers show images. `?preview=1` is the page of the viewer, and
-        `?picture=1` an image that browsers can decode.
+        With `?view=1`, browsers show images. `?preview=1` is the page of the viewer, `?picture=1` an
+        image that browsers can decode, and `?thumbnail=ID` a small one, for the message with this id.
         """
         parsed = await self._messages.open(self._mailbox(request), folder_id, uid)
         item = _find(parsed, number)
@@ -40,7 +40,13 @@ class AttachmentPages(MessagePages):
         if request.query.text("preview", ""):
             return await self._viewer(request, f"{place_of(request).url}/{folder_id}/{uid}", item)
         if request.query.text("picture", ""):
-            return await self._picture(request, item)
+            return await self._picture(request, item, "picture")
+        if message_id := request.query.text("thumbnail", ""):
+            if message_id != parsed.message.entry.id:
+                raise MessageNotFound
+            thumbnail = await self._picture(request, item, "thumbnail")
+            request.setHeader(b"cache-control", b"private, max-age=31536000, immutable")
+            return thumbnail
         shown_type = preview_type(part) if request.query.text("view", "") == "1" else None
         if shown_type is None:
             set_download_headers(request, part.download_name, download_type(part.content_type))
@@ -66,12 +72,10 @@ class AttachmentPages(MessagePages):
             self._context, request, file, message_url, _pieces(content[:MAX_TEXT_BYTES])
         )
 
-    async def _picture(self, request: WebRequest, item: Item) -> bytes:
+    async def _picture(self, request: WebRequest, item: Item, kind: Kind) -> bytes:
         content = _pieces(await self._messages.content(item))
         try:
-            picture = await self._context.renderer.render(
-                request.login.name, "picture", "", content
-            )
+            picture = await self._context.renderer.render(request.login.name, kind, "", content)
         except CannotRender as error:
             raise WebError(404, "This attachment cannot be shown.") from error
         request.setHeader(b"content-type", b"image/webp")
@@ -85,7 +89,8 @@ class AttachmentPages(MessagePages):
         await request.send_large(await self._messages.archive(parsed))
 
     async def save(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
-        """Store an attachment, or all of them, in the user's files. A number is added to existing names."""
+        """Store an attachment, or all of them, in the `folder` of Files. Existing names get a number."""
+        folder = request.form().text("folder", ROOT)
         number = request.form().integer("number", -1, 0, mime.MAX_PARTS)
         parsed = await self._messages.open(self._mailbox(request), folder_id, uid)
         if number == -1:
@@ -96,7 +101,9 @@ class AttachmentPages(MessagePages):
         home = self._cloud.files.home(request.login.name)
         for item in items:
             content = await self._messages.content(item)
-            await home.create_file(ROOT, item.part.download_name, content, keep_both=True)
+            await home.create_file(folder, item.part.download_name, content, keep_both=True)
+        if request.form().all("folder") and not request.wants_page:
+            return json_response(request, {})
         return see_other(request, f"{place_of(request).url}/{folder_id}/{uid}?saved=1#attached")
 
 

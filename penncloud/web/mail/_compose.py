@@ -14,8 +14,6 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.formats.addresses import NamedAddress, parse_address
-from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.services.mail.addresses.destinations import MembersOnly
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.message import mime, plain_text
@@ -23,16 +21,13 @@ from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.html import embedded_images
 from penncloud.services.mail.message.typed_addresses import one_line
 from penncloud.services.mail.sending.outbox import (
-    MailboxesFull,
-    TooLarge,
-    UnknownRecipients,
     max_attachment_bytes,
 )
-from penncloud.services.mail.sending.sending import InvalidMessage
-from penncloud.services.mail.sending_limits import TooManyRecipients
+from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.later import later_time
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY, download_type
 from penncloud.web.core.time_zones import time_zone
@@ -50,18 +45,6 @@ from penncloud.web.mail._recipients import draft_recipients, read_recipients
 UNDO_S: Final = 10.0
 _FOLDER_ID: Final = re.compile(r"[\w-]+")
 _How = Literal["reply", "reply-all", "forward", "edit", "resume"]
-
-
-# Reasons why nothing was sent or saved, which the form shows.
-_REFUSALS: Final = (
-    InvalidMessage,
-    UnknownRecipients,
-    MembersOnly,
-    MailboxesFull,
-    QuotaExceeded,
-    TooManyRecipients,
-    TooLarge,
-)
 
 
 class ComposePages(MessagePages):
@@ -83,8 +66,10 @@ class ComposePages(MessagePages):
             return page
         if token:
             raise WebError(404, "This draft has been sent or deleted.")
-        draft = Draft(to=one_line(request.query.text("to", "")))
-        prefill.add_signature(draft, await self._signature(request))
+        to, subject = (one_line(request.query.text(name, "")) for name in ("to", "subject"))
+        draft = Draft(to=to, subject=subject, text=request.query.text("text", ""))
+        if not draft.text:  # A list server would read the signature as further commands.
+            prefill.add_signature(draft, await self._signature(request))
         return await self._page(request, draft, [])
 
     async def resume(self, request: WebRequest, uid: int) -> bytes:
@@ -228,9 +213,11 @@ class ComposePages(MessagePages):
 
     # -- changes ---------------------------------------------------------------------------------
 
-    async def send(self, request: WebRequest) -> bytes:
+    async def send(self, request: WebRequest, is_later: bool = False) -> bytes:
+        """Send or schedule the message. That has its own route, or a server of 0.4 would send it at once."""
         form, draft = await self._read(request)
-        user, place = request.login.name, place_of(request)
+        user, place, mail = request.login.name, place_of(request), self._cloud.mail
+        now, zone = self._context.environment.now(), time_zone(request)
         stored: list[StoredAttachment] = []
         try:
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
@@ -238,15 +225,13 @@ class ComposePages(MessagePages):
             if not await self._cloud.mail.outbox.was_sent(user, draft.send_token):
                 stored = await self._stored_attachments(request, draft)
                 message = await self._composer.message(user, draft, form, stored)
-                await self._cloud.mail.sending.send(
-                    user,
-                    draft.send_token,
-                    self._sender(request, draft),
-                    recipients,
-                    message,
-                    delay_s=UNDO_S,
-                )
-        except _REFUSALS as error:
+                sent = user, draft.send_token, self._sender(request, draft), recipients, message
+                if is_later:
+                    send_at = later_time(draft.later, draft.later_at, zone, now)
+                    await mail.scheduling.schedule(*sent, send_at=send_at, requester=request.login)
+                else:
+                    await mail.sending.send(*sent, delay_s=UNDO_S)
+        except REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         try:
             uids = await self._saved_drafts(request, draft)
@@ -256,6 +241,8 @@ class ComposePages(MessagePages):
             )
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
+        if is_later:
+            return self._response(request, f"/mail/{await mail.scheduling.folder_id(user)}")
         # Back to the message that was answered, or to the inbox. The page offers to undo sending.
         has_folder = draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder)
         path = place.folder_path(draft.folder if has_folder else INBOX)
@@ -297,7 +284,7 @@ class ComposePages(MessagePages):
                 return json_response(request, {"is_empty": True})
             pieces = compose(message, self._context.environment.entropy(12).hex())
             uid = await self._cloud.mail.drafts.save(self._editable(request), pieces)
-        except _REFUSALS as error:
+        except REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         if draft.folder == DRAFTS and draft.uid != str(uid):
             # The draft of a mail program, which has another Message-ID.

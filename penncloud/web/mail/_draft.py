@@ -60,6 +60,8 @@ class Draft:
     in_reply_to: str = ""
     references: str = ""
     forwarded: str = ""  # a Message-ID
+    later: str = ""  # with `later_at`, see `later_time`
+    later_at: str = ""
     keep: list[str] = field(factory=list)  # keys of stored attachments, see `StoredAttachment`
     cloud: list[str] = field(factory=list)  # files of the user's cloud to attach, as FOLDER/NAME
 
@@ -199,6 +201,8 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
             | "in_reply_to"
             | "references"
             | "forwarded"
+            | "later"
+            | "later_at"
         ):
             setattr(draft, name, text)
         case "to" | "cc" | "bcc":

@@ -31,6 +31,7 @@ class _Link(NamedTuple):
 
     id: str
     role: str
+    purpose: str
     label: str
     path: str
     target: str
@@ -105,10 +106,10 @@ def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) 
 
     def link(at: Place, status: FolderStatus, label: str) -> _Link:
         folder = status.folder
-        target = place.target(at, folder.id) if can_edit and at.access.can_edit else ""
-        return _Link(
-            folder.id, folder.role, label, at.folder_path(folder.id), target, status.unread
-        )
+        is_target = can_edit and at.access.can_edit and not folder.purpose
+        target, path = place.target(at, folder.id) if is_target else "", at.folder_path(folder.id)
+        unread = 0 if folder.purpose else status.unread
+        return _Link(folder.id, folder.role, folder.purpose, label, path, target, unread)
 
     here = (
         link(place, each, folder_name(each.folder))
@@ -129,7 +130,9 @@ def _targets(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _T
         return tuple(
             (place.target(mailbox.place, each.folder.id), folder_name(each.folder))
             for each in mailbox.folders
-            if each.folder.is_selectable and each.folder.role not in ("drafts", "sent")
+            if each.folder.is_selectable
+            and each.folder.role not in ("drafts", "sent")
+            and not each.folder.purpose
         )
 
     elsewhere = (
@@ -144,4 +147,5 @@ def sorted_folders(overview: Overview) -> list[FolderStatus]:
     """Return the folders that every mailbox has, and then the others by name, each before its subfolders."""
     own = [each for each in overview.folders if not each.folder.role]
     own.sort(key=lambda each: list(map(natural_key, each.folder.name.split(SEPARATOR))))
+    own.sort(key=lambda each: not each.folder.purpose)
     return [*(each for each in overview.folders if each.folder.role), *own]

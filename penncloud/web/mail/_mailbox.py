@@ -249,6 +249,7 @@ class MailboxPages(MessagePages):
             to=parsed.addresses["to"],
             cc=parsed.addresses["cc"],
             reply_to=parsed.addresses["reply-to"],
+            headers=parsed.structure.headers,
             offers_reply_to_all=offers_reply_to_all(
                 parsed, f"{place.owner}@{self._context.cluster.domain}"
             ),

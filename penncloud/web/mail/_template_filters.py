@@ -11,9 +11,11 @@ from markupsafe import Markup
 from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
-from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, Folder
+from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, Folder, purpose_of
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
+from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
 from penncloud.web.core.context import WebContext
+from penncloud.web.files import has_thumbnail
 from penncloud.web.mail._correspondents import Correspondents
 
 
@@ -22,6 +24,10 @@ def add_filters(context: WebContext) -> None:
     templates.filters.update(
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
         folder_name=folder_name,
+        folder_purpose=purpose_of,
+        has_thumbnail=has_thumbnail,
+        unsubscribe_offer=offer_of,
+        is_unsubscribed=lambda message: UNSUBSCRIBED in message.flags,
     )
     template: Any = templates.get_template("mail/row.html").module
     cached: Any = templates.globals["cached"]
@@ -29,7 +35,7 @@ def add_filters(context: WebContext) -> None:
     def row(item: MailboxMessage | Conversation, mail_url: str, *colleagues: Person) -> str:
         known = Correspondents(Persons({each.name: each for each in colleagues}), cluster.domain)
         each, conversation = (item.newest, item) if isinstance(item, Conversation) else (item, None)
-        is_outgoing = each.folder in (SENT, DRAFTS)
+        is_outgoing = each.folder in (SENT, DRAFTS) or each.is_scheduled
         people = known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
         senders = conversation and [known.sender(x.entry) for x in conversation.participants]
         deeds = known.done_by(each)

@@ -42,6 +42,7 @@ BOX = "/api/v1/mail/mailboxes/$box"
 INBOX = f"{BOX}/folders/inbox"
 FILTERS = '{"filters": [{"conditions": [{"field": "subject", "text": "a"}], "mark_read": true}]}'
 TO_GROUP = '{"folder": "inbox", "mailbox": "lab"}'
+LATER = '"to": ["newcomer"], "send_at": "2024-01-01T08:00:00Z"'
 OPEN = "IMAP SELECT $inbox ;"
 
 
@@ -95,6 +96,12 @@ PAGES = [
         given=f"POST $mail/send {DRAFT}",
         take=r"sent=(\w+)",
     ),
+    changes('POST $mail/snooze {"messages": [["inbox", 1]], "later": "tomorrow"}', EDIT),
+    # A scheduled message waits in the mailbox of its author.
+    does(f"POST $mail/schedule {DRAFT}&later=tomorrow", EDIT),
+    does("GET $mail/inbox/1/new-event", READ),
+    # The message names no list, which only those learn who may unsubscribe.
+    does("POST $mail/inbox/1/unsubscribe", EDIT, status=409),
     hears("mailbox:$box", READ, ARRIVAL),
 ]
 API = [
@@ -108,6 +115,7 @@ API = [
     changes(f'PUT {BOX}/spam-filter {{"enabled": false}}', EDIT),
     changes(f"PUT {BOX}/filters {FILTERS}", EDIT, scope="forwarding"),
     changes('POST /api/v1/mail/send {"from": "$box@penncloud", "to": ["newcomer"]}', EDIT),
+    does(f'POST /api/v1/mail/send {{"from": "$box@penncloud", {LATER}}}', EDIT),
     finds("mail"),
 ]
 PROGRAMS = [
@@ -136,6 +144,12 @@ PERSONAL = [
     does("GET /mail/(new|recipients?q=new)", USERS),
     does("POST /mail/recipients/(chips text|check addresses)=newcomer", USERS),
     changes("POST /mail/settings/(reading-pane|forwarding addresses=a@example.org)", HOLD),
+    changes(
+        "POST /mail/$taken/1/(unschedule|send-now)",
+        HOLD,
+        given=f"POST /mail/schedule {DRAFT}&later=tomorrow",
+        take=r"/mail/(scheduled\w+)",
+    ),
     does("GET /api/v1/mail/(forwarding|filters|view)", USERS),
     changes('PATCH /api/v1/mail/view {"conversations": false}', HOLD),
     changes(f"PUT /api/v1/mail/filters {FILTERS}", HOLD, scope="forwarding"),

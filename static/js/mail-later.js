@@ -1,0 +1,60 @@
+// Snoozing messages, and sending one later. Both ask for the time in one dialog.
+
+import { postJson } from "./http.js";
+import { mailUrl } from "./mail-place.js";
+
+let dialog = null;
+
+/** Ask for a time. The promise gives the fields `later` and `later_at`, and stays pending if the user cancels. */
+function chooseTime(heading) {
+  if (!dialog) {
+    dialog = document.getElementById("later-dialog").content.firstElementChild.cloneNode(true);
+    dialog.querySelector("[data-cancel]").addEventListener("click", () => dialog.close());
+    document.body.append(dialog);
+  }
+  dialog.querySelector("h2").textContent = heading;
+  dialog.showModal();
+  return new Promise((resolve) => {
+    // The event "close" can come after the next key, which may choose another message.
+    dialog.onsubmit = (event) => {
+      event.preventDefault();
+      dialog.close();
+      resolve({ later: event.submitter.value, later_at: dialog.querySelector("input").value });
+    };
+  });
+}
+
+async function sendLater({ form, dataset }) {
+  const time = await chooseTime(dataset.heading);
+  form.elements.later.value = time.later;
+  form.elements.later_at.value = time.later_at;
+  form.requestSubmit(form.elements.schedule);
+}
+
+// The page for writing has no list, and none of its scripts.
+const changes = document.querySelector("#mail-list, #reading") && await import("./mail-changes.js");
+
+async function snooze() {
+  const button = document.querySelector("[data-snooze]");
+  const time = button && changes.hasChoice() && await chooseTime(button.dataset.snooze);
+  if (time) {
+    const isAgain = "again" in button.dataset;
+    changes.removeChosen({
+      text: (count) => (count === 1 ? "1 message snoozed." : `${count} messages snoozed.`),
+      send: (chosen) => postJson(`${mailUrl}/snooze`, { ...chosen, ...time }, { isRepeatable: true }),
+      undo: isAgain ? undefined : ({ undo }) => changes.run(undo),
+    });
+  }
+}
+
+document.addEventListener("click", ({ target }) => {
+  if (target.closest("[data-snooze]")) {
+    snooze();
+  } else if (target.closest("#send-later")) {
+    sendLater(target.closest("button"));
+  }
+});
+
+if (changes) {
+  (await import("./mail-shortcuts.js")).addShortcut("b", "Snooze", snooze);
+}
