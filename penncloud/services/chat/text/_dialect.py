@@ -8,7 +8,7 @@ that would change such text:
 - Emphasis only around whole words, and never with `__`.
 - A backslash escapes only our own marks, and not within a path or regular expression.
 
-The additional tokens are `mention` and `channel`, with the name in `info`, and `emoji`.
+The additional tokens are `mention` and `channel`, with the name in `info`, `emoji`, and `task`.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import Final
 
 from markdown_it import MarkdownIt, rules_block
 from markdown_it.rules_block import StateBlock
+from markdown_it.rules_core import StateCore
 from markdown_it.rules_inline import StateInline, emphasis, strikethrough
 from markdown_it.token import Token
 
@@ -163,6 +164,16 @@ def _paragraph(state: StateBlock, line: int, end: int, is_silent: bool) -> bool:
     return True
 
 
+def _tasks(state: StateCore) -> None:
+    """Replace `[ ]` and `[x]` at the start of an item by a checkbox."""
+    for item, text in zip(state.tokens, state.tokens[2:], strict=False):
+        mark = text.content[:4]
+        is_task = item.type == "list_item_open" and mark in ("[ ] ", "[x] ", "[X] ")
+        if is_task and text.children and text.children[0].content.startswith(mark):
+            text.children[0].content = text.children[0].content[3:]
+            text.children.insert(0, Token("task", "", 0, content="☐" if mark == "[ ] " else "☑"))
+
+
 # Within a paragraph
 
 
@@ -297,6 +308,7 @@ def _create_parser() -> MarkdownIt:
     inline.at("escape", _escape)
     inline.at("strikethrough", _emphasis)
     inline.disable("emphasis")
+    parser.core.ruler.push("tasks", _tasks)
     return parser
 
 

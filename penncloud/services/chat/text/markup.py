@@ -110,6 +110,9 @@ def _render(text: str, mentions: _Pairs, channels: _Pairs, *, is_line: bool) -> 
             parts.append(f"<bdi {attributes}>@{escape(labels[token.info])}</bdi>")
         elif token.type == "channel" and token.info in urls:
             parts.append(f'<a class="mention" href="{escape(urls[token.info])}">{content}</a>')
+        elif token.type == "task":
+            state = " checked" if token.content == "☑" else ""
+            parts.append(f'<input type="checkbox" aria-label="Done" disabled{state}>')
         elif token.type == "emoji":
             parts.append(f'<span title="{escape(token.markup)}">{content}</span>')
         else:
