@@ -113,7 +113,7 @@ class _TypedTask(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, task: Task, zone: tzinfo) -> _TypedTask:
-        due = task.due and local(task.due, zone)
+        due = local(task.due, zone) if task.due else None
         repetition = repetition_of(task.item.content.series, due.date() if due else date.min)
         return cls(
             one_line(task.title),

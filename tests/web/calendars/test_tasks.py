@@ -185,6 +185,26 @@ class ChangeTests(TaskCase):
         self.assertEqual(await self.listed(), [])
         self.assertEqual((await self.data()).count("STATUS:COMPLETED"), 3)
 
+    async def test_a_task_is_postponed_beyond_the_end_or_the_next_date_of_its_series(self):
+        for line in ("RRULE:FREQ=WEEKLY;UNTIL=20231126", "RDATE;VALUE=DATE:20231126"):
+            await self.task(*WEEKLY[:2], line)
+            await self.edit(due_date="2024-01-02")
+            self.assertEqual(await self.listed(), ["Later", "one", "2024-01-02"])
+            await self.tick("20240102")
+            self.assertEqual(await self.listed(), ["Later", "one", "2023-11-27"])
+
+    async def test_an_alarm_at_a_place_keeps_its_placeholder(self):
+        lines = "ACTION:DISPLAY", "TRIGGER;VALUE=DATE-TIME:19760401T005545Z", "PROXIMITY:ARRIVE"
+        await self.task(*WEEKLY, "BEGIN:VALARM", *lines, "END:VALARM")
+        await self.listed()
+        await self.tick("20231120")
+        self.assertRegex(await self.data(), "(?s)20231127.*19760401T005545Z")
+
+    async def test_a_task_that_a_search_has_found_leads_to_its_form(self):
+        await self.task()
+        page = (await self.browser.get("/calendar/default/events/one")).text
+        self.assertIn(f'href="{TASK}"', page)
+
     async def test_a_repetition_is_set_and_removed(self):
         await self.task()
         await self.edit(due_date="2023-11-20", due_time="09:00", repeat="monthly")

@@ -94,26 +94,37 @@ def reopened(content: CalendarObject) -> list[Component]:
 
 
 def rescheduled(content: CalendarObject, due: Time | None) -> list[Component]:
-    """Return the components with another due date for the next occurrence. A series goes on from there."""
+    """Return the components with another due date for the next occurrence.
+
+    A series continues from that date. If its end or its listed dates prevent this, only the occurrence moves.
+    """
     shown, series = current(content), content.series
+    components = [each.copy() for each in content.components]
     if shown and series.repeats and shown.component is series.master:
-        components = _starting_at(content, shown)
-        task = components[0]
+        moved = _starting_at(content, shown)
+        _set_due(moved[0], shown, due, repeats=True)
+        result = series_changes.rebuilt(content, moved)
+        if due is None or (due_of(result) == due and is_done(result) == is_done(content)):
+            return moved
+        components.append(task := series_changes.as_override(shown))
     else:
-        components = [each.copy() for each in content.components]
         task = components[content.components.index(shown.component if shown else content.main)]
+    _set_due(task, shown, due, repeats=series.repeats)
+    return components
+
+
+def _set_due(task: Component, shown: Occurrence | None, due: Time | None, *, repeats: bool) -> None:
     task.remove("DURATION")
     if due is None:
         task.remove("DUE")
-        return components
+        return
     task.set(time_property("DUE", due))
     if shown:
         _shift_alarms(task, instant(due) - instant(shown.end))
     if shown and task.get("DTSTART"):
-        start = later(due, shown.start - shown.end) if series.repeats else _like(due, shown.start)
-        is_kept = instant(start) < instant(due) and (series.repeats or shown.start != shown.end)
+        start = later(due, shown.start - shown.end) if repeats else _like(due, shown.start)
+        is_kept = instant(start) < instant(due) and (repeats or shown.start != shown.end)
         task.set(time_property("DTSTART", start if is_kept else due))
-    return components
 
 
 def _is_closed(task: Component) -> bool:
@@ -148,7 +159,9 @@ def _like(model: Time, value: Time) -> Time:
 def _shift_alarms(task: Component, length_s: float) -> None:
     """Move the alarms at fixed times, which Apple's apps write, along with their task."""
     for alarm in task.named("VALARM"):
-        if trigger := alarm.get("TRIGGER"):
+        # The time of an alarm at a place is only a placeholder (RFC 9074, 8).
+        is_at_place = alarm.get("PROXIMITY") or alarm.get("X-APPLE-PROXIMITY")
+        if (trigger := alarm.get("TRIGGER")) and not is_at_place:
             with suppress(BadCalendarData):
                 moved = stamp_property("", instant(parse_time(trigger.value), UTC) + length_s)
                 alarm.set(trigger._replace(value=moved.value))
