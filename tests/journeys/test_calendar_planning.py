@@ -94,14 +94,25 @@ class MovingJourney(CalendarCase):
             expect(event).to_be_visible()
         page.unroute("**/delete/**")
 
+        held = self.hold(page, lambda url: url.endswith("/calendar/new"))
+        page.keyboard.type("cLunch\n")
+        lunch = page.locator(".ec-event", has_text="Lunch")
+        expect(lunch).to_be_attached()
+        with visitor.ignoring("409"):
+            wait_for(page, lambda: held, "the request")[0].fulfill(status=409, json=refusal)
+            expect(page.get_by_label("Title")).to_have_value("Lunch")
+            expect(page.locator("#panel .problem")).to_have_text("It has changed.")
+            expect(lunch).not_to_be_attached()
+        page.get_by_role("link", name="Cancel").click()
+
         with page.expect_response("**/calendar/undo") as undone:
             event.press("Delete")
             page.keyboard.press("z")
             expect(event).to_be_visible()
         self.assertTrue(undone.value.ok)
-        event.focus()
-        for key in ("Shift+ArrowRight", "Shift+ArrowRight"):
-            event.press(key)
+        for day in ("Thu", "Fri"):
+            event.press("Shift+ArrowRight")
+            expect(event).to_contain_text(day)
         self.wait_until_stored(visitor, "20370306T100000")
         expect(page.locator("[data-notice]")).to_contain_text("Event moved")
         page.keyboard.press("z")
@@ -145,7 +156,7 @@ class PlanningJourney(CalendarCase):
         self.addCleanup(self.cluster.penncloud, "settings", "--meeting-service", "none")
         visitor, guest = self.new_user("pia.plans"), self.new_user("gus.guest")
         page = visitor.page
-        self.store(guest, "Doctor", "DTSTART:20370304T090000Z", "DURATION:P1D")
+        self.store(guest, "Doctor", "DTSTART:20370303T120000Z", "DURATION:P2D")
         page.goto(self.origin(visitor) + "/calendar/preferences")
         page.get_by_label("Notify me").select_option("15")
         page.get_by_role("button", name="Save").click()

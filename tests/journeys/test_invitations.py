@@ -52,6 +52,6 @@ class InvitationJourney(Journey):
         page.get_by_label("Attendees").evaluate(PASTE, "\n".join(lines))
         expect(page.locator("people-field .chip")).to_have_count(500)
         page.get_by_role("button", name="Save").click()
-        page.get_by_role("button", name="Assembly").click()
+        page.get_by_role("button", name="Assembly").press("Enter")
         page.get_by_role("link", name="Edit").click()
         expect(page.locator("people-field .chip")).to_have_count(500)

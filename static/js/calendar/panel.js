@@ -55,14 +55,15 @@ export class Panel {
   #showLoading(title, isNew) {
     const content = document.getElementById("loading-panel").content.firstElementChild.cloneNode(true);
     const form = content.querySelector("form");
-    content.querySelector("h1").textContent = title;
+    const heading = Object.assign(document.createElement("h1"), { id: "event-heading", dir: "auto", tabIndex: -1, textContent: title });
+    content.querySelector("header").append(heading);
     form.hidden = !isNew;
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       form.dataset.isSubmitted = "";
     });
     this.#mount(content);
-    content.querySelector(isNew ? "input" : "h1").focus();
+    (isNew ? form.elements.title : heading).focus();
     return form;
   }
 
