@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Locator, Page, Route, expect
 
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
@@ -23,6 +23,12 @@ _CREATE = """async (paths) => {
       : fetch(`/file/content?${query}`, {method: "PUT", headers, body: name}));
     ids[path] = (await answer.json()).entry.id;
   }
+}"""
+
+_DROP = """(target) => {
+  const dataTransfer = new DataTransfer();
+  dataTransfer.items.add(new File(["dropped"], "d.txt"));
+  target.dispatchEvent(new DragEvent("drop", {dataTransfer, bubbles: true}));
 }"""
 
 
@@ -58,7 +64,12 @@ class MovingAroundJourney(Journey):
         self.assertGreater(position, 0)
 
         # Before the folder has arrived, no row can be deleted, and an upload goes into it.
-        page.route("**/file/list?*", lambda _: None)
+        held: list[Route] = []
+
+        def hold(route: Route) -> None:
+            held.append(route)
+
+        page.route("**/file/list?*", hold)
         page.keyboard.press("Enter")
         page.keyboard.press("Delete")
         expect(page.get_by_role("heading", name="24")).to_be_visible()
@@ -66,7 +77,9 @@ class MovingAroundJourney(Journey):
             {"name": "new.txt", "mimeType": "text/plain", "buffer": b"new"}
         )
         expect(page.locator("[data-uploads-title]")).to_contain_text("uploaded")
-        page.unroute("**/file/list?*")
+        page.route("**/file/list?*", lambda route: route.continue_())
+        for route in held:
+            route.continue_()
         expect(row(page, "new.txt")).to_be_visible()
         expect(link(page, "deep.txt")).to_be_focused()
         page.get_by_role("region", name="Uploads").get_by_label("Close").click()
@@ -107,17 +120,24 @@ class MovingAroundJourney(Journey):
         link(page, "c.txt").drag_to(row(page, "Box"))
         expect(page.locator("[data-notice]")).to_contain_text("That did not work.")
         expect(names).to_have_text(["Box", "b.txt", "c.txt"])
+        for name in ("b.txt", "c.txt"):
+            page.get_by_label(f"Select {name}").check()
         row(page, "b.txt").locator(".size").drag_to(row(page, "Box"))
+        expect(page.get_by_role("alert")).to_contain_text("1 of 2 done.")
+        expect(page.locator("[data-notice]")).to_contain_text("“b.txt” moved to “Box”")
         expect(names).to_have_text(["Box", "c.txt"])
-        wait_for_server(page)
+        row(page, "Box").evaluate(_DROP)
         link(page, "Box").click()
+        expect(names).to_have_text(["b.txt", "c.txt", "d.txt"])
         link(page, "b.txt").press("F2")
         page.keyboard.type("z")
         page.keyboard.press("Enter")
         expect(link(page, "z.txt")).to_be_focused()
+        expect(names).to_have_text(["c.txt", "d.txt", "z.txt"])
         page.keyboard.press("z")
+        expect(names).to_have_text(["b.txt", "c.txt", "d.txt"])
         link(page, "b.txt").drag_to(page.locator("[data-crumbs] a"))
-        expect(names).to_have_text(["c.txt"])
+        expect(names).to_have_text(["c.txt", "d.txt"])
         wait_for_server(page)
 
         folder = Path(self.mktemp()) / "Trip"
@@ -126,7 +146,7 @@ class MovingAroundJourney(Journey):
         with page.expect_file_chooser() as chooser:
             page.get_by_role("button", name="Upload folder").click()
         chooser.value.set_files(folder)
-        expect(page.locator("[data-uploads-title]")).to_contain_text("uploaded")
+        expect(row(page, "Trip").locator(".size")).to_have_text("4 B")
         stored = page.request.get(self.origin(visitor) + "/files/Box/Trip/day%201/noon/lunch.txt")
         self.assertEqual(stored.text(), "soup")
 

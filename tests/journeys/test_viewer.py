@@ -66,7 +66,7 @@ class ViewerJourney(Journey):
         page.keyboard.press("z")
         page.keyboard.press("ArrowRight")
         expect(page.get_by_role("img", name="2.jpg")).to_be_visible()
-        self.assertTrue(page.url.endswith("/files/2.jpg?preview=1"), page.url)
+        self.assertIn("/files/2.jpg?preview=1&id=ottilie/", page.url)
         page.keyboard.press("ArrowRight")
         expect(page.get_by_text("Annual report")).to_be_attached()
         visitor.check_accessibility()

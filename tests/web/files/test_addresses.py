@@ -79,6 +79,13 @@ class AddressTests(AddressCase):
         dialog = await self.get("ann", f"/file/share?folder={folder}&name=may.txt")
         self.assertRegex(dialog.text, f'data-copy="http[^"]+/f/{self.key}"')
 
+    async def test_only_readers_get_the_preview_of_a_link(self):
+        await self.share("/work/plans", "sam")
+        links = [self.page, f"/f/{self.key}", "/files/work/plans/may.txt"]
+        for name, is_shown in (("sam", True), ("bob", False)):
+            _, previews = await self.script(name, "/chat/previews", links=links)
+            self.assertEqual(["may.txt" in x for x in previews], [is_shown, is_shown, False])
+
     async def test_malformed_addresses_are_not_found(self):
         for url in ("/f/ann/root", "/f/%20/x", "/f/ann/a:b", "/files/none?id=ann"):
             self.assertEqual(await self.follow("sam", url), 404, url)
