@@ -28,7 +28,7 @@ from penncloud.services.identity.groups import find_group
 
 REQUESTS: Final = Kind("access_request", "Requests for access to your files")
 REQUEST_LIMIT: Final = Limit("access-request", events=20, window_s=86_400)
-# Of a larger team, so many members are told, the managers first.
+# Members of a team who are told of a request. Managers come first.
 MAX_TOLD: Final = 50
 _USERS_AT_ONCE: Final = 8
 

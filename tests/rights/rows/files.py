@@ -106,7 +106,7 @@ def build(world):
     for thing in (OWN, TEAM):
         found = world.make(thing, "GET /file/picker?folder=$folder&q=$word")
         world.define(thing, wanted=found.find(r'data-url="/f/([^"]+)" data-size'))
-        world.send("newcomer", "POST /file/ask id=$wanted", thing)
+    world.send("newcomer", "POST /file/ask id=$wanted", TEAM)
     # Others try to reach the folder that is not shared through the one that is.
     through, own = world.fill("$root", SHARED, EDITOR), world.fill("$folder", OWN, OWNER)
     world.define(OWN, folder=f"{through}:{own}")
@@ -321,6 +321,7 @@ COOPERATION = [
     ),
 ]
 TEAM_ONLY = [
+    is_notified("access_request", SHARE),
     sees("GET /api/v1/team-folders", READ, shows="lab"),
     sees("GET /api/v1/team-folders/lab/trash", SEE_TRASH),
     changes("POST /api/v1/team-folders/lab/trash/$api_trashed/restore", RESTORE),
@@ -339,7 +340,6 @@ REQUESTS = [
     does("POST /file/ask id=$wanted", USERS),
     sees("GET /file/request?id=$wanted&user=newcomer", SHARE),
     changes("POST /file/request id=$wanted&user=newcomer&role=view", SHARE),
-    is_notified("access_request", SHARE),
 ]
 
 _FOLDERS = (OWN, SHARED, TEAM, LEFT)

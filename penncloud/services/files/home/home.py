@@ -251,7 +251,7 @@ class Home:
         raise NoSuchEntry("this does not exist, or is not shared with you")
 
     async def find_ids(self, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
-        """Return the entries with these ids that the user may read, whoever owns them, with their folders."""
+        """Return the readable entries of any owner that have these ids, with their folders."""
         owners = sorted({self._user, *(await self._own.mounts()).values()})
         found = await gather(find_readable(self._places, self._trees.tree(x), ids) for x in owners)
         return [each for of_owner in found for each in of_owner]
