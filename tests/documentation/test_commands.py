@@ -43,7 +43,7 @@ EXECUTED_BY = {
     r"penncloud (folder|share) \w+ (USER|OWNER).*": "tests.cli.data.test_team_files.TeamFileTests",
     r"penncloud notification \w+ USER.*": "tests.cli.data.test_notification.NotificationTests",
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.data.test_notes_and_links.LinkTests",
-    r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
+    r"penncloud (user import FILE\.csv|user list --csv|settings( --meeting-service \S+)?|audit( --csv)?)": (
         "tests.cli.people.test_joining.JoiningCommandTests"
     ),
     r"penncloud (channel .*|group set NAME --channel)": "tests.cli.data.test_channel.ChannelTests",
