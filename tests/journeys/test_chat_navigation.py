@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime, timedelta
 
 from playwright.sync_api import expect
 
@@ -168,7 +169,9 @@ class ChatNavigationJourney(Journey):
         page, keys = visitor.page, visitor.page.keyboard
         visitor.slow_down()
         first, notice = message(page, "in acts"), page.locator("[data-notice]")
+        # The time to undo must not run out.
         page.clock.install()
+        page.clock.pause_at(datetime.now(UTC) + timedelta(hours=1))
         held = Held(page, r"/messages/\w+")
         press_on_last(page, "p")
         expect(first).to_contain_text("Pinned by you")
