@@ -6,6 +6,7 @@ import re
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.journey import Journey
 from tests.journeys.test_chat import field, message, post, stored, texts
 
@@ -68,11 +69,11 @@ class ChatToolsJourney(Journey):
         expect(field(page)).to_have_value("[minutes](https://example.org/)")
 
         button = page.get_by_role("button", name="Add a meeting link")
-        expect(button).to_have_count(0)
         self.cluster.penncloud("settings", "--meeting-service", "https://meet.example.org")
         self.addCleanup(self.cluster.penncloud, "settings", "--meeting-service", "none")
         field(page).fill("Join:")
-        page.reload()
+        # A frontend keeps the settings for some seconds.
+        wait_for(page, lambda: page.reload() and button.count(), "the button")
         button.click()
         expect(field(page)).to_have_value(
             re.compile(r"^Join: https://meet\.example\.org/\S{20,} $")

@@ -26,6 +26,7 @@ from penncloud.web.chat._frame import (
     channel_page,
     channel_values,
     frame_values,
+    setting_values,
     size_of_values,
 )
 from penncloud.web.chat._pages import ERRORS, ChatPages
@@ -82,7 +83,7 @@ class _ChannelPages(ChatPages):
             values = await self._shown.get(key, read)
         except NoSuchChannel as error:
             return await self._page(request, "missing", problem=str(error), problem_status=404)
-        return channel_page(self._context, request, values)
+        return channel_page(self._context, request, values | await setting_values(self._context))
 
     async def frame(self, request: WebRequest) -> bytes:
         """Return the parts of the frame that scripts keep up to date."""

@@ -50,6 +50,17 @@ async def frame_values(
     context: WebContext, request: WebRequest, access: Access[Read] | None = None
 ) -> dict[str, Any]:
     """Return the values for `chat/frame.html`, and with a channel those for its header."""
+    return await _stored_values(context, request, access) | await setting_values(context)
+
+
+async def setting_values(context: WebContext) -> dict[str, Any]:
+    """Return what depends on the cloud's settings. Outside a `RowCache`, they need no read."""
+    return {"has_meetings": await context.cloud.meetings.is_offered()}
+
+
+async def _stored_values(
+    context: WebContext, request: WebRequest, access: Access[Read] | None
+) -> dict[str, Any]:
     chat, user = context.cloud.chat, request.login.name
     current = access.channel.id if access else ""
     listed = await chat.lists.of(user)
@@ -72,7 +83,6 @@ async def frame_values(
         "sidebar": _sidebar_html(context, sidebar, current),
         "header": header,
         "current_id": current,
-        "has_meetings": await context.cloud.meetings.is_offered(),
         "is_place": request.method != b"POST",  # whether chat can open at this address next time
     }
 
@@ -94,9 +104,9 @@ def _sidebar_html(context: WebContext, sidebar: list[tuple[Title, Listed]], curr
 async def channel_values(
     context: WebContext, request: WebRequest, access: Access[Read]
 ) -> dict[str, Any]:
-    """Return the values for `channel_page`."""
+    """Return the values for `channel_page`, without the `setting_values`."""
     frame, timeline = await both(
-        frame_values(context, request, access), timeline_values(context, request, access)
+        _stored_values(context, request, access), timeline_values(context, request, access)
     )
     return {"access": access, "channel": access.channel, **frame, **timeline}
 

@@ -27,6 +27,13 @@ class ChannelPageTests(ApiCase):
         self.assertEqual(answer.status, 303, answer.text)
         return answer.header("location")
 
+    async def test_meetings_are_offered_while_a_service_is_named(self):
+        for service in ("meet.example.org", None):
+            await self.cloud.settings.change("admin", meeting_service=service)
+            for path in ("/chat", "/chat/channels"):
+                page = (await self.ada.get(path)).text
+                self.assertEqual("Add a meeting link" in page, bool(service))
+
     async def test_a_channel_is_found_joined_muted_and_left(self):
         url = await self.go(self.ada, "/chat/new", name="Café Talk", topic="<b>Noon")
         self.assertEqual(url, "/chat/c/caf%C3%A9-talk")
