@@ -123,11 +123,13 @@ export async function requestOnce(url, { method, json, headers = {}, ...options 
     options.body = JSON.stringify(json);
   }
   const response = await fetchWatched(url, { method, headers: sent, credentials: "same-origin", ...options });
+  // A request for a page is sent to the login, and any other is refused.
+  if (response.status === 401 || (response.redirected && new URL(response.url).pathname === "/login")) {
+    location.reload();
+    throw new RequestFailed(401, "Please log in.");
+  }
   if (response.ok) {
     return response;
-  }
-  if (response.status === 401) {
-    location.reload();
   }
   let message = `The server responded with status ${response.status}.`;
   try {

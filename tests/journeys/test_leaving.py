@@ -1,0 +1,48 @@
+"""Going from one part to another, with 300 ms of latency."""
+
+import re
+
+from playwright.sync_api import expect
+
+from tests.journeys.mail_case import MailCase
+
+
+class LeavingJourney(MailCase):
+    def start(self, name):
+        visitor = self.new_user(name)
+        self.deliver(f"{name}@penncloud", list("DCBA"))
+        self.open(visitor, "A")
+        visitor.slow_down()
+        return visitor
+
+    def go_to(self, page, part):
+        page.locator(f".apps a[href='{part}']").click()
+        expect(page.locator(".apps [aria-current]")).to_have_attribute("href", part)
+        page.wait_for_load_state()
+
+    def test_actions_reach_the_server_before_another_part_opens(self):
+        page = self.start("hasty.leaver").page
+        page.keyboard.type("###")
+        self.go_to(page, "/chat")
+        self.go_to(page, "/mail")
+        expect(page.get_by_role("heading", name="D", exact=True)).to_be_visible()
+        expect(page.locator(".message-row")).to_have_count(1)
+
+    def test_a_part_opens_at_its_beginning_if_its_place_is_gone(self):
+        visitor = self.start("lost.place")
+        page = visitor.page
+        self.go_to(page, "/chat")
+        page.evaluate("localStorage.setItem('place:/mail', '/mail/inbox/99')")
+        with visitor.ignoring("404"):
+            page.locator(".apps a[href='/mail']").click()
+            expect(page.locator(".message-row")).to_have_count(4)
+        self.assertNotIn("99", page.url.partition("/mail")[2])
+
+    def test_a_choice_after_the_end_of_the_session_leads_to_the_login(self):
+        visitor = self.start("ended.session")
+        visitor.context.clear_cookies()
+        with visitor.ignoring("401"):
+            answer = """import(document.querySelector("script[src*='page.js']").src.replace("page.js", "navigation.js"))
+                .then((module) => { module.loadPage("/mail").catch(() => {}); })"""
+            visitor.page.evaluate(answer)
+            expect(visitor.page).to_have_url(re.compile(r"/login\?next=%2Fmail%2F"))
