@@ -115,8 +115,9 @@ export function chooseList(url, page = null) {
       section.replaceChildren(...list.nodes);
       main.className = list.layout;
     } else {
-      section.replaceChildren(document.getElementById("loading-list").content.cloneNode(true));
-      section.querySelector("h1").textContent = name;
+      const above = Object.assign(document.createElement("div"), { className: "above-list" });
+      above.append(Object.assign(document.createElement("h1"), { id: "heading", dir: "auto", textContent: name }));
+      section.replaceChildren(above);
       setListBusy();
     }
     announce();
