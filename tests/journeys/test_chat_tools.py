@@ -79,6 +79,20 @@ class ChatToolsJourney(Journey):
             re.compile(r"^Join: https://meet\.example\.org/\S{20,} $")
         )
 
+    def test_a_file_is_attached_from_files(self):
+        visitor = self.open_channel("tilda-chats")
+        page = visitor.page
+        headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content")}
+        address = f"{self.origin(visitor)}/file/content?folder=root&name=plan.txt"
+        self.assertTrue(page.request.put(address, data="Tea", headers=headers).ok)
+        page.get_by_role("button", name="Attach from Files").click()
+        dialog = page.get_by_role("dialog", name="Attach from Files")
+        dialog.get_by_label("plan.txt").check()
+        dialog.get_by_role("button", name="Attach").click()
+        expect(page.get_by_role("button", name="Remove plan.txt")).to_be_visible()
+        post(page, "The plan")
+        expect(message(page, "The plan")).to_contain_text("plan.txt")
+
     def test_a_name_opens_a_card_and_a_reply_also_goes_to_the_channel(self):
         self.new_user("tancred-chats")
         visitor = self.open_channel("thea-chats")
