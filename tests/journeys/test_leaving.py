@@ -39,10 +39,12 @@ class LeavingJourney(MailCase):
         self.assertNotIn("99", page.url.partition("/mail")[2])
 
     def test_a_choice_after_the_end_of_the_session_leads_to_the_login(self):
+        """The mode makes the server take the request for a page, as it does with plain HTTP."""
         visitor = self.start("ended.session")
+        visitor.page.wait_for_load_state()
         visitor.context.clear_cookies()
         with visitor.ignoring("401"):
             answer = """import(document.querySelector("script[src*='page.js']").src.replace("page.js", "navigation.js"))
-                .then((module) => { module.loadPage("/mail").catch(() => {}); })"""
+                .then((module) => { module.loadPage("/mail", { mode: "same-origin" }).catch(() => {}); })"""
             visitor.page.evaluate(answer)
             expect(visitor.page).to_have_url(re.compile(r"/login\?next=%2Fmail%2F"))
