@@ -1,7 +1,5 @@
 """Going from one part to another, with 300 ms of latency."""
 
-import re
-
 from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
@@ -38,13 +36,12 @@ class LeavingJourney(MailCase):
             expect(page.locator(".message-row")).to_have_count(4)
         self.assertNotIn("99", page.url.partition("/mail")[2])
 
-    def test_a_choice_after_the_end_of_the_session_leads_to_the_login(self):
-        """The mode makes the server take the request for a page, as it does with plain HTTP."""
-        visitor = self.start("ended.session")
-        visitor.page.wait_for_load_state()
-        visitor.context.clear_cookies()
-        with visitor.ignoring("401"):
-            answer = """import(document.querySelector("script[src*='page.js']").src.replace("page.js", "navigation.js"))
-                .then((module) => { module.loadPage("/mail", { mode: "same-origin" }).catch(() => {}); })"""
-            visitor.page.evaluate(answer)
-            expect(visitor.page).to_have_url(re.compile(r"/login\?next=%2Fmail%2F"))
+    def test_the_login_page_is_not_taken_for_a_chosen_page(self):
+        """With plain HTTP, the server takes a script's request for a page. The mode has the same effect."""
+        page = self.new_user("ended.session", at_home=True).page
+        with page.expect_navigation():
+            page.evaluate(
+                """import(document.querySelector("script[src*='page.js']").src.replace("page.js", "navigation.js"))
+                .then(({ loadPage }) => { loadPage("/mail", { mode: "same-origin", credentials: "omit" }).catch(() => {}); })"""
+            )
+        expect(page.get_by_role("heading", name="Hello, ended.session")).to_be_visible()
