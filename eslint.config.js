@@ -3,7 +3,7 @@ import globals from "globals";
 
 // Scripts that are older than this check are exempt from it. Do not add to this list.
 const exempt = `
-  admin avatar compose copy early-events editor file-picker files
+  admin avatar compose copy early-events editor files
   files/details files/dialogs files/drop files/listing files/share files/thumbnails
   files/transfers files/trash files/uploads http mail-changes mail-drag mail-list mail-queue
   mail-shortcuts mail message-frame message-text page passkeys pdf-pages
