@@ -14,6 +14,8 @@ async function save(form, button) {
     showNotice(`Saving to “${folder.name}”…`);
     await postForm(form.action, fields);
     showNotice(`Saved to “${folder.name}”.`);
+    const link = Object.assign(document.createElement("a"), { href: folder.url, textContent: "Open folder" });
+    document.querySelector("[data-notice] > span").after(link);
   }
 }
 

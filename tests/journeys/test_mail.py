@@ -139,7 +139,8 @@ class MailJourney(MailCase):
         expect(earlier.get_by_text("We have received your order.")).to_be_visible()
         self.check_page(rosa)
         page.get_by_role("button", name="Save invoice.txt to Files").click()
-        page.get_by_role("link", name="Open Files").click()
+        page.get_by_role("button", name="Save here").click()
+        page.get_by_role("link", name="Open folder").click()
         expect(page.get_by_role("link", name="invoice.txt").first).to_be_visible()
 
     def test_attachments_are_added_one_after_the_other(self) -> None:
