@@ -366,13 +366,14 @@ class ScheduleTests(LaterCase):
         await groups.remove("lab", "alice")
         await self.assert_returned("you cannot send mail from lab@penncloud")
 
-    async def test_a_restored_cloud_sends_only_what_was_not_due(self) -> None:
+    async def test_a_restored_cloud_sends_no_scheduled_message(self) -> None:
+        """After the backup, the user may have cancelled it, or sent it early."""
         await self.schedule("overdue", at=START_S + 10)
         await self.schedule("future")
         self.world.offset_s += 20
         await self.world.mail.repair_restored(MAILBOX_ROWS.row("alice"))
         await self.world.run_jobs(HOUR_S)
-        self.assertEqual(await self.counts(), [1, 1, 0, 1])
+        self.assertEqual(await self.counts(), [0, 0, 0, 2])
 
     async def test_an_owner_from_a_backup_gets_snoozed_mail_back_and_sends_nothing(self) -> None:
         await self.schedule()

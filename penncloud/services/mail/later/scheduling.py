@@ -59,7 +59,7 @@ _REVOCATION_PAUSE_S: Final = 30.0
 _REVOKED: Final = "your password was reset, or other access to your account was ended"
 _DISABLED: Final = "your account was disabled"
 _RESTORED: Final = (
-    "the cloud was restored from a backup. The message may have been sent before that"
+    "the cloud was restored from a backup. You may have sent or cancelled the message before that"
 )
 _UNCONFIRMED: Final = "sending was interrupted for more than a day. Look in Sent before you send it"
 _NOTICE: Final = """The cloud has stopped your scheduled message “{subject}” to {recipients}.
@@ -202,13 +202,13 @@ class Scheduling:
         await self._end_all(user, _DISABLED)
 
     async def repair_restored(self, user: str) -> None:
-        """Stop the messages that may have been sent after the backup was made."""
-        await self._end_all(user, _RESTORED, self._common.environment.now())
+        """Stop all messages, because each may have been sent or cancelled after the backup was made."""
+        await self._end_all(user, _RESTORED)
 
-    async def _end_all(self, user: str, reason: str, until: float = float("inf")) -> int:
+    async def _end_all(self, user: str, reason: str) -> int:
         mailbox = self._mailbox(user)
         plans = [each async for each in mailbox.row.scan(_PLANS)]
-        ended = [x.key for x in plans if x.value.end is None and x.value.send_at <= until]
+        ended = [x.key for x in plans if x.value.end is None]
         for id_ in ended:
             await self._end(mailbox, id_, reason)
         if ended:
