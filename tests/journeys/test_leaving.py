@@ -41,7 +41,10 @@ class LeavingJourney(MailCase):
         page = self.new_user("ended.session", at_home=True).page
         with page.expect_navigation():
             page.evaluate(
-                """import(document.querySelector("script[src*='page.js']").src.replace("page.js", "navigation.js"))
-                .then(({ loadPage }) => { loadPage("/mail", { mode: "same-origin", credentials: "omit" }).catch(() => {}); })"""
+                """async () => {
+                    const base = document.querySelector("script[src*='page.js']").src;
+                    const { loadPage } = await import(new URL("navigation.js", base));
+                    loadPage("/mail", { mode: "same-origin", credentials: "omit" }).catch(() => {});
+                }"""
             )
         expect(page.get_by_role("heading", name="Hello, ended.session")).to_be_visible()

@@ -1,18 +1,29 @@
 """The buttons of the overview, and the pages with which the console opens again."""
 
+import ast
 import re
+from pathlib import Path
 
 from msgspec.structs import replace
 
+import penncloud
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.cluster.dns_report import DnsReport
+from penncloud.web.admin import _remedies
 from tests.web.admin.test_overview import OverviewCase
 
 
 class RemedyTests(OverviewCase):
     async def finding(self, id_):
         return re.search(f'(?s)<li data-finding="{id_}">.*?</li>', await self.page())[0]
+
+    def test_each_button_belongs_to_an_advice(self):
+        """A button is found by words of the advice, and would vanish unnoticed if they change."""
+        sources = (x.read_text() for x in Path(penncloud.__path__[0], "services").rglob("*.py"))
+        nodes = (node for x in sources if "`penncloud" in x for node in ast.walk(ast.parse(x)))
+        texts = "\n".join(str(each.value) for each in nodes if isinstance(each, ast.Constant))
+        self.assertEqual([each for each in _remedies._REMEDIES if each not in texts], [])
 
     async def test_a_server_with_an_agent_is_started_by_a_button(self):
         self.add_dead("smtp")
