@@ -421,3 +421,27 @@ class ScheduleTests(LaterCase):
             if not was_overtaken:
                 self.assertGreater(requests, 10)
                 break
+
+    async def test_it_is_sent_whenever_it_arrives_while_the_job_runs(self) -> None:
+        async def arrives_after(requests: int) -> bool:
+            seen = count()
+
+            async def arrive(_: object) -> None:
+                if next(seen) == requests:
+                    hook.stop()
+                    await self.schedule(at=START_S + 1)
+                    self.world.offset_s += 2
+
+            hook = self.world.table.before(READS + WRITES, arrive)
+            await self.run_job()
+            hook.stop()
+            return next(seen) > requests
+
+        for requests in count():
+            self.world = MailWorld()
+            await self.schedule("next week", at=DUE + 168 * HOUR_S)
+            if not await arrives_after(requests):
+                break
+            await self.recover()
+            self.assertEqual(await self.counts(), [1, 1, 1, 0], requests)
+        self.assertGreater(requests, 2)

@@ -249,6 +249,9 @@ class Scheduling:
             if is_early and (id_ in waiting or await mailbox.references.has("inbox", id_)):
                 times.append(plan.send_at)
                 continue
+            if id_ not in waiting and await _is_in_scheduled(mailbox, id_):
+                times.append(mailbox.row.now())  # It has arrived after the folder was read.
+                continue
             try:
                 if not await self._complete(mailbox, id_, waiting.get(id_)):
                     times.append(mailbox.row.now() + _REVOCATION_PAUSE_S)
@@ -326,6 +329,11 @@ def _token(id_: str) -> str:
 
 def _some(addresses: Sequence[str]) -> str:
     return ", ".join(addresses[:5]) + (", …" if addresses[5:] else "")
+
+
+async def _is_in_scheduled(mailbox: Mailbox[Manage], id_: str) -> bool:
+    folders = {x.id for x in await waiting_folders(mailbox.row) if x.purpose == "scheduled"}
+    return any(each in folders for _, each, _ in await mailbox.row.keys(PLACES.under(id_)))
 
 
 async def _if_kept(mailbox: Mailbox[Manage], message: MailboxMessage) -> SubOperation | None:
