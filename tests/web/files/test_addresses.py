@@ -5,6 +5,10 @@ import re
 from urllib.parse import urlsplit
 
 from penncloud.services.files.access_requests import REQUEST_LIMIT
+from penncloud.services.files.home.addresses import parse_address
+from penncloud.services.files.tree.entries import if_exists
+from penncloud.services.files.tree.rows import FILE_ROWS
+from tests.harness.costs import count_reads
 from tests.web.files.test_pages import HTML
 from tests.web.team_case import TeamCase
 
@@ -85,6 +89,25 @@ class AddressTests(AddressCase):
         for name, is_shown in (("sam", True), ("bob", False)):
             _, previews = await self.script(name, "/chat/previews", links=links)
             self.assertEqual(["may.txt" in x for x in previews], [is_shown, is_shown, False])
+
+    async def test_address_survives_the_deletion_of_its_owner_with_an_heir(self):
+        await self.share("/work/plans", "sam")
+        await self.cloud.deletions.start("ann", "bob", actor="admin")
+        await self.cloud.deletions.complete("ann")
+        self.assertEqual(
+            [await self.follow(name, f"/f/{self.key}") for name in ("bob", "sam", "rita")],
+            ["/files/ann/work/plans/may.txt", "/files/plans/may.txt", 404],
+        )
+
+    async def test_address_without_access_reads_no_files_of_other_owners(self):
+        folder = await self.cloud.files.home("bob").create_folder("root", "minutes")
+        await self.cloud.sharing.share("bob", folder, ["sam"], can_edit=False)
+        home, reads = (
+            self.cloud.files.home("sam"),
+            count_reads(self.cloud.table, FILE_ROWS.row("bob")),
+        )
+        self.assertIsNone(await if_exists(home.find_address(parse_address(self.key))))
+        self.assertEqual(reads["requests"], 0)
 
     async def test_malformed_addresses_are_not_found(self):
         for url in ("/f/ann/root", "/f/%20/x", "/f/ann/a:b", "/files/none?id=ann"):

@@ -57,6 +57,8 @@ from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import Upload, Uploads, find_uploaded
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import Usage
 from penncloud.store.table import PAGE_CELLS
 
@@ -245,9 +247,13 @@ class Home:
         ids = [address.entry_id]
         for found in await find_readable(self._places, self._trees.tree(address.owner), ids):
             return found
-        # The heir of an owner has the files with the same ids.
-        for found in await self.find_ids(ids):
-            return found
+        # The heir of a deleted owner has the files with the same ids. Finding them reads each sharer's tree.
+        table = self._trees.table
+        if not any(
+            await both(find_account(table, address.owner), find_group(table, address.owner))
+        ):
+            for found in await self.find_ids(ids):
+                return found
         raise NoSuchEntry("this does not exist, or is not shared with you")
 
     async def find_ids(self, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
