@@ -1,4 +1,4 @@
-"""The feature of docs/developing/adding-a-feature.md and its sequel works as the pages have it."""
+"""The feature of docs/developing/adding-a-feature.md and its sequels works as the pages have it."""
 
 import os
 import re
@@ -29,7 +29,7 @@ class ExampleFeatureTests(SynchronousTestCase):
                 path.write_text(code)
 
     def test_the_tests_of_the_page_pass(self):
-        pages = ("adding-a-feature.md", "notifications-and-search.md")
+        pages = ("adding-a-feature.md", "notifications-and-search.md", "pages.md")
         files = _FILE.findall("".join((DOCS / "developing" / each).read_text() for each in pages))
         self.assertEqual(
             {name for name, _, _ in files if "memos" not in name}, {"penncloud/services/cloud.py"}
@@ -51,4 +51,4 @@ class ExampleFeatureTests(SynchronousTestCase):
                 text=True,
                 check=False,
             )
-        self.assertIn("PASSED (successes=4)", done.stdout)
+        self.assertIn("PASSED (successes=5)", done.stdout)
