@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -94,6 +95,8 @@ _CONNECT_TIMEOUT_S: Final = 2.0
 _RESPONSE_TIMEOUT_S: Final = 5.0
 _LOG_LINES: Final = 15
 _LOG_BYTES: Final = 16 * 1024
+# A process that ends logs these for each port, after the cause.
+_CLOSING: Final = re.compile(r"\] (\(\w+ Port \S+ Closed\)|Stopping factory )")
 
 
 class NotReady(PennCloudError):
@@ -452,7 +455,7 @@ def last_lines(path: Path) -> list[str]:
             text = file.read().decode("utf-8", "replace")
     except OSError as error:
         return [f"({error.strerror})"]
-    return text.splitlines()[-_LOG_LINES:]
+    return [each for each in text.splitlines() if not _CLOSING.search(each)][-_LOG_LINES:]
 
 
 def _local_address(host: str) -> str:

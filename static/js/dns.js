@@ -1,4 +1,4 @@
-// The admin page about DNS: shows only the fields and hints of the chosen provider.
+// The admin page about DNS: shows only the fields and hints of the chosen provider, and the addresses of the chosen machine.
 
 const form = document.getElementById("dns-preview");
 
@@ -16,3 +16,7 @@ if (form) {
   window.addEventListener("pageshow", showFieldsOfProvider);
   showFieldsOfProvider();
 }
+
+document.querySelector("#dns-addresses [name='machine']")?.addEventListener("change", ({ target }) => {
+  target.form.elements.addresses.value = target.selectedOptions[0].dataset.addresses;
+});

@@ -61,6 +61,7 @@ class DnsJourney(Journey):
         self.submit("addresses", "Save")
         expect(page.get_by_text("The addresses are saved.")).to_be_visible()
         self.assertEqual(bind.lookup(DOMAIN, "TXT"), ['"v=spf1 mx ip4:127.0.0.2 -all"'])
+        expect(page.locator("[name=addresses]")).to_have_value("127.0.0.2")
         page.get_by_text("Disconnect…").click()
         self.submit("disconnect", "Disconnect")
         expect(page.get_by_text("With the key of your DNS provider")).to_be_visible()

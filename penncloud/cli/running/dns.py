@@ -37,6 +37,7 @@ from penncloud.services.cluster.dns_report import (
     Entry,
     Provider,
     ProviderKind,
+    parse_includes,
     read_dns_report,
 )
 
@@ -137,8 +138,7 @@ def read_provider(name: str, server: str, key_file: str) -> Provider:
 
 def _run_connect(arguments: argparse.Namespace) -> int:
     provider = read_provider(arguments.provider, arguments.server, arguments.key_file)
-    includes = tuple(each.removeprefix("include:") for each in arguments.spf_include)
-    connection = Connection(provider, arguments.ttl, includes)
+    connection = Connection(provider, arguments.ttl, parse_includes(arguments.spf_include))
 
     async def connect(dns: DnsAdmin) -> int:
         addresses, replace = arguments.address, arguments.replace

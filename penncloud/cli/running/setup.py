@@ -276,7 +276,7 @@ def _data_option(layout: Layout) -> str:
 def _check_dns_name(text: str, example: str) -> str:
     """Return a full name in DNS in lower case. Raises ConfigurationError."""
     try:
-        name = ascii_domain(text.strip().removeprefix("@")).lower()
+        name = ascii_domain(text.strip().removeprefix("@").removesuffix(".")).lower()
     except BadAddress:
         name = ""
     if not _DNS_NAME.fullmatch(name):

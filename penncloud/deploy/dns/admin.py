@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 from ipaddress import ip_interface
 from typing import Final
@@ -236,11 +236,11 @@ def check_connection(connection: Connection) -> None:
         raise ConfigurationError(f"{kind.title} takes no server")
     if not 1 <= connection.ttl_s <= MAX_TTL_S:
         raise ConfigurationError(f"the TTL must be between 1 and {MAX_TTL_S} seconds")
-    includes = connection.spf_includes
-    if len(includes) > MAX_SPF_INCLUDES or not all(map(_DOMAIN.fullmatch, includes)):
-        raise ConfigurationError(
-            f"SPF can include up to {MAX_SPF_INCLUDES} domains, such as _spf.example.net"
-        )
+    for each in connection.spf_includes:
+        if not _DOMAIN.fullmatch(each):
+            raise ConfigurationError(f"“{each}” is not a domain for SPF, such as _spf.example.net")
+    if len(connection.spf_includes) > MAX_SPF_INCLUDES:
+        raise ConfigurationError(f"SPF can include up to {MAX_SPF_INCLUDES} domains")
 
 
 def _with_addresses(
@@ -286,8 +286,22 @@ def _consent(survey: Survey, state: DnsState, ids: Sequence[str]) -> Callable[[D
             f"there is no record {error}; these need consent: {others}"
         ) from None
     given: dict[str, Owned] = {x.record.key: x for each in chosen for x in plan.foreign[each]}
+    _check_mail_arrives(survey, state, chosen, given)
     after = survey.plan(structs.replace(state, owned=state.owned | given))
     waiting = {each.id for each in after.entries if each.id in chosen and each.reason}
     return lambda present: structs.replace(
         present, owned=present.owned | given, consents=tuple(sorted({*present.consents, *waiting}))
     )
+
+
+def _check_mail_arrives(
+    survey: Survey, state: DnsState, chosen: Collection[str], given: Mapping[str, Owned]
+) -> None:
+    """Raise ConfigurationError if a foreign MX would give way to one that leads to another server."""
+    addresses = {key: each for key, each in given.items() if each.kind == "A"}
+    for entry in survey.plan(structs.replace(state, owned=state.owned | addresses)).entries:
+        if entry.id in chosen and entry.id.startswith("MX:") and entry.foreign and entry.reason:
+            raise ConfigurationError(
+                f"{entry.id} is not replaced, because {entry.reason}. Replace that too, give the machine"
+                " that address, or choose another hostname in [smtp]"
+            )

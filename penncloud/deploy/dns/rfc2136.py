@@ -126,7 +126,9 @@ class Rfc2136Zones:
                 yield connection
             finally:
                 connection.transport.abortConnection()
-        except (ConnectError, ConnectingCancelledError, DNSLookupError, DeferredTimeout) as error:
+        except DNSLookupError as error:
+            raise ProviderFailed(f"the name {self._address[0]} has no address") from error
+        except (ConnectError, ConnectingCancelledError, DeferredTimeout) as error:
             raise ProviderFailed(f"{self._server} does not answer over TCP") from error
         except (dns.tsig.BadTime, dns.tsig.PeerBadTime) as error:
             raise ProviderFailed(f"the clock of {self._server} differs from ours") from error

@@ -97,9 +97,7 @@ def _domain_slots(wishes: Wishes, domain: str) -> Iterator[Slot]:
     site = wishes.site
     web_host = urlsplit(site.web_url).hostname or ""
     mail, web = f"MX:{domain}", f"A:{web_host}"
-    # Without an MX record, mail goes to the domain's own address anyway (RFC 5321, 5.1).
-    server = [] if site.mail_host == domain else [f"A:{site.mail_host}"]
-    yield _slot("MX", records.mx_record(domain, site.mail_host), *server)
+    yield _slot("MX", records.mx_record(domain, site.mail_host), f"A:{site.mail_host}")
     yield _slot("SPF", _spf(wishes, domain, "mx"), mail)
     yield _slot("DMARC", records.dmarc_record(domain), mail, f"SPF:{domain}")
     for each in (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, Literal
 
 import msgspec
@@ -104,6 +105,12 @@ class Entry(msgspec.Struct, frozen=True):
         elif self.reason:
             lines[-1] = ("waiting", f"{lines[-1][1]} ({self.reason})")
         return lines
+
+
+def parse_includes(texts: Iterable[str]) -> tuple[str, ...]:
+    """Return the domains of other senders, as typed or as copied from an SPF record."""
+    words = " ".join(texts).lower().replace(",", " ").split()
+    return tuple(each.removeprefix("include:").removesuffix(".") for each in words)
 
 
 class MachineEntry(msgspec.Struct, frozen=True):

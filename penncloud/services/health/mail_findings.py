@@ -131,6 +131,7 @@ async def check_records(
         if each.type == "TXT" and each.status == "wrong"
     ]
     if problems:
+        advice += ". Name servers can remember earlier ones for some hours"
         findings.append(
             Finding("warn", domain, f"DNS records: {', '.join(problems)}", advice, "records")
         )

@@ -12,6 +12,7 @@ from penncloud.services.cluster.dns_report import (
     MAX_TTL_S,
     PROVIDERS,
     Provider,
+    parse_includes,
     read_dns_report,
 )
 from penncloud.services.cluster.machine_invitations import MachineInvitations, NotInvited
@@ -92,7 +93,7 @@ def _read_call(request: WebRequest, action: str) -> calls.DnsCall:
             key = form.text("key", "").replace("\r\n", "\n")
             provider = Provider(form.text("provider"), key, form.text("server", "").strip())
             ttl_s = form.integer("ttl", DEFAULT_TTL_S, 1, MAX_TTL_S)
-            includes = tuple(each.removeprefix("include:") for each in words("spf_includes"))
+            includes = parse_includes(words("spf_includes"))
             return calls.PreviewDns(actor, password, provider, ttl_s, includes)
         case "connect":
             return calls.ConnectDns(actor, form.text("ticket"), form.all("replace"))

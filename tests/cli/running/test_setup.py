@@ -70,6 +70,7 @@ class SetupTests(SynchronousTestCase):
         self.assertEqual(self.commands, [])
         self.assertIn("has the domain club.example", output)
         self.assertIn("--set cluster.other_domains=other.example", output)
+        self.assertIn("other_domains=other.example", self.setup_cloud("Other.Example."))
 
     def test_invalid_names(self) -> None:
         """Nothing is written if the domain or the name of the machine is not a full name in DNS."""

@@ -10,6 +10,7 @@ from penncloud.deploy.dns.survey import CHALLENGES_KEPT_S
 from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.services.cluster.dns_report import parse_includes
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.services.mail.authentication.dns_records import RecordChecker
 from tests.deploy.dns.cloud import ALL, CONNECTION, DOMAIN, HOST, CloudCase
@@ -93,6 +94,12 @@ class RecordTests(CloudCase):
         self.assertEqual(
             self.values(DOMAIN, "TXT"), [SPF.replace("-all", "include:relay.test -all")]
         )
+
+    def test_domains_for_spf_can_be_pasted(self):
+        texts = ["include:_SPF.relay.test.", " a.test, b.test "]
+        self.assertEqual(parse_includes(texts), ("_spf.relay.test", "a.test", "b.test"))
+        with self.assertRaisesRegex(ConfigurationError, "“-all” is not a domain"):
+            self.connect(replace(CONNECTION, spf_includes=("a.test", "-all")))
 
     def test_old_dkim_record_outlasts_its_key(self):
         def published(after_s):
@@ -205,6 +212,19 @@ class ConsentTests(CloudCase):
             )
         self.assertFalse(self.apply(self.admin.replace("ada", [f"A:{HOST}"])).has_failed)
         self.assertEqual((self.values(), self.values(HOST, "CNAME")), (ALL, []))
+
+    def test_working_mx_is_not_replaced_by_one_that_leads_to_a_website(self):
+        for host in (HOST, DOMAIN):
+            self.configure(f"cluster.acme_names={host}", f"smtp.hostname={host}")
+            self.wait(CHECK_S)
+            self.zones.records = {}
+            self.add(host, "A", "192.0.2.80")
+            self.add(DOMAIN, "MX", FOREIGN_MX)
+            with self.assertRaisesRegex(ConfigurationError, f"until the cloud has A:{host}"):
+                self.connect(replace=[f"MX:{DOMAIN}"])
+            self.assertEqual(self.values(DOMAIN, "MX"), [FOREIGN_MX])
+            self.connect(replace=[f"MX:{DOMAIN}", f"A:{host}"])
+            self.assertEqual(self.values(DOMAIN, "MX"), [f"10 {host}."])
 
     def test_foreign_aliases_and_dmarc_stay(self):
         self.add(f"autodiscover.{DOMAIN}", "CNAME", "elsewhere.test.")
