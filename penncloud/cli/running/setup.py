@@ -176,7 +176,8 @@ def run(arguments: argparse.Namespace) -> int:
     if provider is None and is_new and not arguments.admin:
         provider = _setup_dns.ask_provider()
     code = _finish(arguments, provider, name, password)
-    _print_next_steps(layout, domain, is_complete=code == DONE)
+    has_options = bool(provider or arguments.invite)
+    _print_next_steps(layout, domain, is_complete=code == DONE, has_options=has_options)
     return code
 
 
@@ -249,7 +250,7 @@ def _machine_options(present: Topology | None, advertise: str | None) -> list[st
     return [f"--advertise={advertise or present.public_host}"]
 
 
-def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None:
+def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool, has_options: bool) -> None:
     topology = read_topology(layout)
     assert topology is not None
     print(f"\nThe cloud is at {public_url(layout, topology)}")
@@ -261,6 +262,8 @@ def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None
         )
     if not is_complete:
         print(f"When you have corrected the problems above: penncloud setup {domain} {data}")
+        if has_options:
+            print("Add your options for DNS and for invitations again.")
     else:
         print(
             "Everything is set up. Next, invite users and make backups:"

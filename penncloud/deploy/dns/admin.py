@@ -24,6 +24,7 @@ from penncloud.deploy.dns.state import Challenges, Connection, DnsState, read_st
 from penncloud.deploy.dns.survey import Facts, Survey
 from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.deploy.layout import Layout
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.dns_report import (
@@ -100,6 +101,7 @@ class DnsAdmin:
         known = agent_hosts(await self._cloud.view())
         if machine not in known and machine not in (await read_state(self._cloud)).addresses:
             raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")
+        _check_reachable(addresses, known.get(machine, ""))
         target = f"{machine}: {', '.join(addresses) or 'its own'}"
         floating = await read_floating(self._cloud)
         await self._change(
@@ -177,6 +179,9 @@ class DnsAdmin:
         self, connection: Connection, addresses: Sequence[str]
     ) -> Callable[[DnsState], DnsState]:
         check_connection(connection)
+        if addresses:
+            hosts = agent_hosts(await self._cloud.view())
+            _check_reachable(addresses, hosts.get(self._machine.name, ""))
         floating = await read_floating(self._cloud)
 
         def connected(state: DnsState) -> DnsState:
@@ -262,6 +267,13 @@ def parse_addresses(texts: Sequence[str]) -> list[str]:
     if len(addresses) > MAX_ADDRESSES:
         raise ConfigurationError(f"a machine can have up to {MAX_ADDRESSES} addresses")
     return addresses
+
+
+def _check_reachable(texts: Sequence[str], host: str) -> None:
+    """Only a cloud for trials, whose machine has the loopback address `host`, may publish such addresses."""
+    for each in parse_addresses(texts):
+        if is_loopback(each) and not is_loopback(host):
+            raise ConfigurationError(f"users cannot reach a machine at {each}")
 
 
 def _parse_address(text: str) -> str:

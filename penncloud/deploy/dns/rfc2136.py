@@ -134,6 +134,10 @@ class Rfc2136Zones:
             raise ProviderFailed(f"the clock of {self._server} differs from ours") from error
         except (dns.tsig.PeerError, dns.tsig.BadSignature) as error:
             raise ProviderFailed(f"{self._server} does not accept the key") from error
+        except dns.exception.FormError as error:
+            raise ProviderFailed(
+                f"{self._server} gives no valid signed answer. Is it the primary name server of the zone?"
+            ) from error
         except (dns.exception.DNSException, ValueError) as error:
             raise ProviderFailed(f"{self._server}: {error}") from error
 

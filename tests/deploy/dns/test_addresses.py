@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.dns.zones import ProviderFailed
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cluster.dns_report import Provider
 from penncloud.services.cluster.floating_address import (
     ADDRESS_RECORD,
@@ -116,6 +117,11 @@ class PublicAddressTests(_ConnectedCase):
     def test_addresses_as_people_copy_them(self):
         self.give(self.third, " 10.9.9.9/24, [FD00::3]")
         self.assertEqual(self.report().machines["machine-3"].addresses, ["10.9.9.9", "fd00::3"])
+
+    def test_loopback_is_refused_for_a_machine_in_a_network(self):
+        with self.assertRaisesRegex(ConfigurationError, "cannot reach a machine at 127.0.0.1"):
+            self.give(self.third, "127.0.0.1")
+        self.assertRaises(ConfigurationError, self.connect, addresses=["::1"])
 
     def test_public_address_stays_if_only_private_ones_are_left(self):
         self.give(self.first, "1.2.3.4")

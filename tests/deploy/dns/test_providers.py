@@ -7,6 +7,7 @@ from pathlib import Path
 from unittest.mock import patch
 from urllib.parse import urlsplit
 
+import dns.message
 import requests
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
@@ -14,6 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 from twisted.internet import reactor
+from twisted.internet.protocol import Factory
+from twisted.protocols.basic import Int16StringReceiver
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.cli.running.dns import read_provider
@@ -75,6 +78,18 @@ class RealServerTests(TestCase):
         server.stop()
         with self.assertRaisesRegex(ProviderFailed, "does not answer|cannot connect"):
             await zones_of(server.provider).read(ZONE, [ZONE])
+
+    async def test_server_without_keys_is_recognized(self):
+        class Resolver(Int16StringReceiver):
+            def stringReceived(self, data):
+                question = dns.message.from_wire(data, question_only=True)
+                self.sendString(dns.message.make_response(question).to_wire())
+
+        port = reactor.listenTCP(0, Factory.forProtocol(Resolver), interface="127.0.0.1")
+        self.addCleanup(port.stopListening)
+        provider = Provider("rfc2136", tsig_key(), f"127.0.0.1:{port.getHost().port}")
+        with self.assertRaisesRegex(ProviderFailed, "primary name server"):
+            await zones_of(provider).find_zone(ZONE)
 
     async def test_bind(self):
         server = Bind(self)
