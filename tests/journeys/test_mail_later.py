@@ -92,7 +92,7 @@ class MailLaterJourney(MailCase):
         offer = f"List-Unsubscribe: <https://list.example/leave>\r\n{ONE_CLICK}".encode()
         with smtplib.SMTP("127.0.0.1", self.cluster.smtp_port) as smtp:
             smtp.sendmail("nils@example.org", "collecting@penncloud", offer + with_picture())
-        with visitor.ignoring("404", "409"):
+        with visitor.ignoring("409"):
             self.open(visitor, "Photos")
             expect(page.locator(".attachments .thumbnail")).to_have_count(1)
             expect(page.locator(".attachments .thumbnail")).not_to_have_js_property(

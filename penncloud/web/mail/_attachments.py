@@ -45,7 +45,8 @@ class AttachmentPages(MessagePages):
             if message_id != parsed.message.entry.id:
                 raise MessageNotFound
             thumbnail = await self._picture(request, item, "thumbnail")
-            request.setHeader(b"cache-control", b"private, max-age=31536000, immutable")
+            if thumbnail:
+                request.setHeader(b"cache-control", b"private, max-age=31536000, immutable")
             return thumbnail
         shown_type = preview_type(part) if request.query.text("view", "") == "1" else None
         if shown_type is None:
@@ -77,6 +78,9 @@ class AttachmentPages(MessagePages):
         try:
             picture = await self._context.renderer.render(request.login.name, kind, "", content)
         except CannotRender as error:
+            if kind == "thumbnail":  # The page asks without knowing, and then keeps the icon.
+                request.setResponseCode(204)
+                return b""
             raise WebError(404, "This attachment cannot be shown.") from error
         request.setHeader(b"content-type", b"image/webp")
         return picture

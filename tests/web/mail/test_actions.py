@@ -163,7 +163,7 @@ class AttachmentTests(MailCase):
         answer = await self.bob.get(good)
         self.assertLess(Image.open(BytesIO(answer.body)).width, 800)
         self.assertIn("private, max-age", answer.header("cache-control"))
-        self.assertEqual((await self.bob.get(broken)).status, 404)
+        self.assertEqual((await self.bob.get(broken)).status, 204)
         self.assertEqual((await self.bob.get(good + "0")).status, 404)
 
     async def test_they_are_saved_in_the_chosen_folder(self):
