@@ -348,6 +348,9 @@ form.addEventListener("keydown", (event) => {
   }
 });
 
+// A key after Ctrl+Enter, which is meant for the list, must not become part of the message.
+form.addEventListener("beforeinput", (event) => isFinished && event.preventDefault(), true);
+
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
   const isDiscarded = event.submitter?.id === "discard";
@@ -412,4 +415,5 @@ tellPage("compose-ready", {
   focus: () => (recipients[0].value ? focusText() : form.elements.to.focus()),
   isSettled: () => !firstChange && !saving && !isFinished,
   save: autosave,
+  send: () => form.requestSubmit(send),
 });

@@ -51,6 +51,13 @@ function create(url, source = url) {
   address.searchParams.set("inline", "1");
   frame.src = address;
   area.addEventListener("input", () => { reply.isChanged = true; });
+  area.addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
+      area.readOnly = area.value !== ""; // It is sent as soon as the form is there.
+    } else if (event.key === "Escape" && !event.isComposing) {
+      leave();
+    }
+  });
   const listeners = {
     "compose-ready": ({ detail }) => {
       const focused = document.activeElement;
@@ -69,6 +76,9 @@ function create(url, source = url) {
         }
       }
       area.remove();
+      if (area.readOnly) {
+        reply.form.send();
+      }
     },
     "compose-changed": () => {
       reply.isChanged = true;
@@ -83,6 +93,7 @@ function create(url, source = url) {
       if (!frame.contentDocument?.getElementById("compose")) {
         store(reply.path);
         reply.url = "";
+        area.readOnly = false;
         showNotice("The form cannot be loaded. The message may have been moved, or the server cannot be reached.");
         if (!area.value) {
           remove(reply);

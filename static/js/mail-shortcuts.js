@@ -6,7 +6,7 @@ import { checkboxOf, currentRow, cursorRow, focusedRow, isListBusy, linkOf, path
 import { closeMessage, openRow } from "./mail-navigation.js";
 import { printConversation } from "./mail-printing.js";
 import { openReply } from "./mail-reply.js";
-import { isTyping } from "./navigation.js";
+import { isPlainClick, isTyping } from "./navigation.js";
 import { isMessageShown, isPaneShown, openPath } from "./reading-pane.js";
 
 const help = document.getElementById("shortcuts");
@@ -116,3 +116,26 @@ document.addEventListener("keydown", (event) => {
     inTurn(...shortcuts.get(event.key));
   }
 });
+
+// The page after sending has its own "Undo". On the window, so that a later action's notice gets the key first.
+addEventListener("keydown", (event) => {
+  if (event.key === "z" && !event.defaultPrevented && !event.altKey && !isTyping(event)) {
+    document.querySelector("#mail-list > .done button")?.click();
+  }
+});
+
+// Between "Compose" and its page, letters are the beginning of an address and no shortcuts.
+let isComposeChosen = false;
+
+document.addEventListener("click", (event) => {
+  isComposeChosen = isPlainClick(event) && Boolean(event.target.closest(".mail-folders .compose"));
+});
+addEventListener("pageshow", () => { isComposeChosen = false; });
+addEventListener("keydown", (event) => {
+  if (event.key === "Escape") {
+    isComposeChosen = false; // This also stops the loading.
+  } else if (isComposeChosen && (event.key?.length === 1 || event.key === "Enter") && !event.ctrlKey && !event.metaKey && !isTyping(event)) {
+    event.preventDefault();
+    event.stopPropagation();
+  }
+}, { capture: true });

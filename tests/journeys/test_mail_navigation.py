@@ -9,6 +9,7 @@ from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import PHONE, Visitor, wait_for
 from tests.journeys.mail_case import MailCase
+from tests.journeys.test_chat_navigation import Held
 
 
 class MailNavigationJourney(MailCase):
@@ -159,6 +160,47 @@ class MailNavigationJourney(MailCase):
         expect(page.locator("#later li", has_text="You to")).to_contain_text("see you soon")
         self.open_folder(page, "Drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
+
+    def test_keys_after_compose_are_no_shortcuts(self) -> None:
+        page = self.start("composing", ["A"]).page
+        self.line(page, "A").click()
+        self.expect_open(page, "A")
+        # The page stays after the status 204, as it does until a slow response comes.
+        page.route("**/mail/compose", lambda route: route.fulfill(status=204), times=1)
+        with page.expect_response("**/mail/compose"):
+            page.keyboard.press("c")
+        page.keyboard.type("eve")
+        self.expect_rows(page, "A")
+        page.keyboard.press("Escape")
+        page.keyboard.press("c")
+        page.wait_for_url("**/compose")
+        page.get_by_label("To", exact=True).fill("composing")
+        page.get_by_label("Subject").fill("Too soon")
+        page.keyboard.press("Control+Enter")
+        expect(page.get_by_text("Message sent.")).to_be_visible()
+        page.wait_for_load_state()
+        page.keyboard.press("z")
+        expect(page.get_by_label("Subject")).to_have_value("Too soon")
+
+    def test_reply_is_sent_before_its_form_is_there(self) -> None:
+        page = self.start("hurrying", ["A"]).page
+        self.line(page, "A").click()
+        self.expect_open(page, "A")
+        form, sending = Held(page, "/reply"), Held(page, "/mail/send$")
+        page.keyboard.type("rYes")
+        page.keyboard.press("Escape")
+        expect(page.locator(".message-row a")).to_be_focused()
+        page.keyboard.type("r, please")
+        page.keyboard.press("Control+Enter")
+        page.keyboard.press("j")
+        with page.expect_request("**/mail/send"):
+            form.release()
+        page.keyboard.press("j")
+        expect(self.reply_form(page).locator("#editor")).to_contain_text(
+            re.compile("^Yes, please(?!j)")
+        )
+        sending.release()
+        expect(page.locator("#notices")).to_contain_text("Message sent.")
 
     def test_conversation_is_printed_in_full(self) -> None:
         """The style sheet of one message does not hide the other, and quotes are not folded."""
