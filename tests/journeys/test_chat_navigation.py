@@ -101,6 +101,22 @@ class ChatNavigationJourney(Journey):
         expect(texts(page)).to_have_text(["in nav-b", "for b"])
         self.assertTrue(page.evaluate("window.isSamePage"))
 
+    def test_the_arrow_edits_a_message_that_is_still_being_sent(self):
+        page = self.open_channels("nora-moves", "typos").page
+        keys = page.keyboard
+        # Enter comes before the message is stored, or after it.
+        for word, early, late in (("one", "!\n", ""), ("two", "?", "!\n")):
+            held = Held(page, "/messages$")
+            keys.type(f"{word}\n")
+            keys.press("ArrowUp")
+            keys.type(early)
+            held.release()
+            expect(page.locator(".is-waiting")).to_have_count(0)
+            keys.type(late)
+        expect(page.locator(".edited")).to_have_count(2)
+        expect(texts(page)).to_have_text(["in typos", "one!", "two?!"])
+        expect(field(page)).to_be_focused()
+
     def test_a_channel_opens_where_it_was_left(self):
         visitor = self.open_channels("norbert-moves", "place-a", "place-b")
         page = visitor.page

@@ -1,6 +1,7 @@
 // The form that edits a message in its place. Its text survives a reload.
 
 import { userName } from "../http.js";
+import { showNotice } from "../notice.js";
 import { Completion, isSendKey } from "./completion.js";
 import { addFormatting } from "./formatting.js";
 import { channelUrl } from "./requests.js";
@@ -13,6 +14,12 @@ function typed(text, key) {
   return [...key].length === 1 ? text + key : text;
 }
 
+function tellUnsaved(source, text) {
+  if (text.trimEnd() !== source) {
+    showNotice(`Your edit was not saved: ${text}`);
+  }
+}
+
 export class MessageEditor {
   #key;
   #changes;
@@ -21,6 +28,7 @@ export class MessageEditor {
   #opener = null;
   #source = null; // the text before the edit
   #early = []; // the keys that were pressed while it was loaded
+  #stored = new WeakMap(); // the element of a waiting message -> the promise of `openWaiting`
 
   /** `changes` is the channel's MessageChanges. */
   constructor(channel, changes) {
@@ -71,6 +79,30 @@ export class MessageEditor {
     this.#form.scrollIntoView({ block: "nearest" });
   }
 
+  /** Edit a message that is still being sent. `stored` is a promise of its final element, or of null if there is none. */
+  async openWaiting(waiting, text, stored) {
+    this.#opener = document.activeElement;
+    this.#early = [];
+    this.#stored.set(waiting, stored);
+    this.#show(waiting, { source: text, text });
+    this.#field.focus();
+    const message = await stored;
+    if (!waiting.contains(this.#form)) {
+      return;
+    }
+    const hadFocus = document.activeElement === document.body || this.#form.contains(document.activeElement);
+    if (message) {
+      message.querySelector(".message-content").after(this.#form);
+      this.#changed();
+    } else {
+      this.#close();
+      tellUnsaved(text, this.#field.value);
+    }
+    if (hadFocus) {
+      (message ? this.#field : this.#opener).focus();
+    }
+  }
+
   get #draft() {
     return JSON.parse(sessionStorage.getItem(this.#key));
   }
@@ -119,12 +151,15 @@ export class MessageEditor {
 
   /** After a refusal, the form returns with the text. */
   async #save() {
-    const [message, source, text] = [this.#form.closest(".message"), this.#source, this.#field.value];
+    const [shown, source, text] = [this.#form.closest(".message"), this.#source, this.#field.value];
     if (this.#field.readOnly) {
       return;
     }
     this.#close();
-    if (text.trimEnd() !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
+    const message = this.#stored.has(shown) ? await this.#stored.get(shown) : shown;
+    if (!message) {
+      tellUnsaved(source, text);
+    } else if (text.trimEnd() !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
       sessionStorage.setItem(this.#key, JSON.stringify({ id: message.dataset.id, source, text }));
       if (message.isConnected) {
         this.#show(message, { source, text });

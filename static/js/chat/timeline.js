@@ -17,7 +17,7 @@ import { savePosition, savedPosition } from "./positions.js";
 import { showWhoIsTyping } from "./presence.js";
 import { Reading } from "./reading.js";
 import { SidePanel } from "./side-panel.js";
-import { showWaiting } from "./waiting-messages.js";
+import { showWaiting, whenStored } from "./waiting-messages.js";
 
 const MAX_ANNOUNCED = 5;
 const NOTICE_MS = 2000;
@@ -318,7 +318,15 @@ export class Timeline {
     const list = this.#lists.find((each) => composerOf(each)?.contains(event.target));
     if (event.key === "ArrowUp" && isPlain && list && event.target.matches("textarea") && !event.target.value) {
       const message = list.messages.findLast((each) => each.matches(".is-own:not([hidden], [data-deleted])"));
-      if (message && !list.root.matches(".is-past")) {
+      const entry = outbox.entriesOf(this.#channel).findLast(({ thread }) => thread === list.thread);
+      if (list.root.matches(".is-past")) {
+        return;
+      }
+      if (entry) {
+        const signal = list.thread ? this.#panel.signal : this.#signal;
+        event.preventDefault();
+        this.#editor.openWaiting(list.element.querySelector(`[data-entry="${entry.id}"]`), entry.text, whenStored(list, entry.id, signal));
+      } else if (message) {
         event.preventDefault();
         attempt(() => this.#editor.open(message));
       }

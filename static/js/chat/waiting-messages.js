@@ -2,11 +2,27 @@
 
 import { outbox } from "./outbox.js";
 
-export function waitingElement({ text, attachments = [], thread = "", createdMs = Date.now() }) {
+export function waitingElement({ id = "", text, attachments = [], thread = "", createdMs = Date.now() }) {
   const element = document.importNode(document.querySelector("#waiting-message").content.firstElementChild, true);
-  Object.assign(element.dataset, { sent: createdMs / 1000, thread });
+  Object.assign(element.dataset, { entry: id, sent: createdMs / 1000, thread });
   element.querySelector(".message-content").textContent = [text, ...attachments.map(({ name }) => name)].filter(Boolean).join("\n");
   return element;
+}
+
+const storedElement = (list, id) => list.element.querySelector(`.is-own[data-client-id="${id}"]`);
+
+/** Return a promise of the stored message for the entry `id`. It gives null if that is refused, or if `signal` aborts first. */
+export function whenStored(list, id, signal) {
+  return new Promise((resolve) => {
+    function check() {
+      if (!list.element.querySelector(`[data-entry="${id}"]`)) {
+        outbox.removeEventListener("change", check);
+        resolve(storedElement(list, id));
+      }
+    }
+    outbox.addEventListener("change", check, { signal });
+    signal.addEventListener("abort", () => resolve(null));
+  });
 }
 
 /** Keep a list up to date with the outbox, until `signal` aborts. */
@@ -33,7 +49,7 @@ export function showWaiting(list, channel, signal) {
   // A message can arrive before the response to its request, or be on the page after a reload.
   function dropStored() {
     for (const { id } of outbox.entriesOf(channel)) {
-      if (list.element.querySelector(`.is-own[data-client-id="${id}"]`)) {
+      if (storedElement(list, id)) {
         outbox.remove(id);
       }
     }
