@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.journey import Journey
 from tests.journeys.test_chat import field, message, post, stored, texts
+from tests.journeys.test_chat_navigation import Held
 
 _COPY = """(types) => {
   addEventListener("copy", (event) => {
@@ -78,6 +79,12 @@ class ChatToolsJourney(Journey):
         expect(field(page)).to_have_value(
             re.compile(r"^Join: https://meet\.example\.org/\S{20,} $")
         )
+        field(page).fill("Now:")
+        held = Held(page, "/meetings/room")
+        button.click()
+        keys.press("Enter")
+        held.release()
+        expect(texts(page).last).to_contain_text("Now: https://meet.example.org/")
 
     def test_a_file_is_attached_from_files(self):
         visitor = self.open_channel("tilda-chats")

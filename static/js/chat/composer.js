@@ -27,6 +27,7 @@ class Composer {
   #saved = []; // the files in the draft that this form has last read or written
   #hintTimer = 0;
   #sendsAfterUploads = false;
+  #meeting = null; // while its link is on the way: whether the message is sent with it
 
   constructor(form) {
     const { channel, limits } = form.dataset;
@@ -51,6 +52,7 @@ class Composer {
     this.#field.addEventListener("keydown", (event) => this.#onKey(event));
     this.#field.addEventListener("input", () => {
       this.#sendsAfterUploads = false;
+      this.#meeting &&= { sends: false };
       this.#showProblem("");
       this.#changed();
       this.#reportTyping();
@@ -107,11 +109,20 @@ class Composer {
   async #addMeeting() {
     const field = this.#field;
     field.focus();
+    if (this.#meeting) {
+      return;
+    }
+    this.#meeting = { sends: false };
     try {
       const { url } = await postJson("/meetings/room");
-      const end = field.selectionEnd;
+      const [end, { sends }] = [field.selectionEnd, this.#meeting];
+      this.#meeting = null;
       replaceText(field, end, end, `${/\S$/.test(field.value.slice(0, end)) ? " " : ""}${url} `);
+      if (sends && field.isConnected) {
+        this.#send();
+      }
     } catch (error) {
+      this.#meeting = null;
       this.#showProblem(error.message);
     }
   }
@@ -129,6 +140,8 @@ class Composer {
     this.#sendsAfterUploads = excess <= 0 && this.#files.isUploading;
     if (excess > 0) {
       this.#showProblem(`This message is too long. Remove ${characters(excess)}, or attach the text as a file.`);
+    } else if (this.#meeting) {
+      this.#meeting.sends = true;
     } else if (this.#sendsAfterUploads) {
       this.#showHint("The message is sent when its files are uploaded.");
     } else if (text || this.#files.stored.length) {
