@@ -85,6 +85,16 @@ class ChatNotificationTests(NotificationCase):
         self.do(self.cloud.chat.lists.mark_read(self.open("anna"), answer.id))
         self.assertEqual(self.texts("anna"), ["Another"])
 
+    def test_a_mention_in_a_thread_counts_in_a_muted_channel(self):
+        lists, root = self.cloud.chat.lists, self.say("Question", "berta")
+        self.set_level("berta", "muted")
+        self.do(lists.mark_read(self.open("berta")))
+        for text, unread in (("Answer", 0), ("@berta look", 1)):
+            self.say(text, thread=root.id)
+            self.assertEqual(self.do(lists.get(self.open("berta"))).unread, unread)
+        self.assertEqual(self.kinds(), ("", "", ""))
+        self.assertEqual(self.do(lists.mark_read(self.open("berta"), root.id)).unread, 0)
+
     def test_a_channel_can_notify_of_all_messages(self):
         self.set_level("berta", "all")
         self.set_level("carl", "all")

@@ -278,6 +278,12 @@ class Lists:
             access, lambda entry: replace(entry, read_id=read_id, read_count=count)
         )
 
+    async def count_as_unread(self, access: Access[Read]) -> None:
+        """Give a channel at least one unread message, until the user opens it."""
+        await self._change(
+            access, lambda x: replace(x, read_count=min(x.read_count, access.count - 1))
+        )
+
     async def set_level(self, access: Access[Read], level: Level) -> Listed:
         # In this order, a crash leaves at most a follower without the level, who is not notified.
         if level == "all" and access.is_member:

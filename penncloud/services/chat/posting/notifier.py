@@ -208,6 +208,11 @@ class Notifier:
         is_personal = notification.kind in (MENTION.name, REPLY.name)
         if level == "all" or (level == "mentions" and is_personal):
             await self._common.notifications.add(user, notification)
+        elif message.thread and notification.kind == MENTION.name:
+            # Replies are not counted, so nothing else would mark the muted channel.
+            access = await find_access(self._table, user, channel.id)
+            if access is not None:
+                await self._lists.count_as_unread(access)
 
 
 def _id_before(reply: Message) -> str:
