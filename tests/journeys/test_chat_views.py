@@ -103,6 +103,16 @@ class ViewsJourney(Journey):
         page.reload()
         expect(cards).to_contain_text(["Reminder:", "Plan"])
 
+        page.locator("#channels").get_by_role("link", name="vito").click()
+        marks = page.locator(".saved-mark")
+        expect(marks).to_have_text(["Saved, with a reminder", "Saved"])
+        choose(page, "Hello", "Remove from Saved")
+        expect(marks).to_have_text(["Saved"])
+        with page.expect_response(lambda x: x.url.endswith("/saved")):
+            page.keyboard.press("z")
+        page.reload()
+        expect(marks).to_have_text(["Saved, with a reminder", "Saved"])
+
     def test_a_link_has_a_preview_only_for_those_who_may_see_it(self):
         xena, yves, root = self.meet("xena", "yves")
         self.api(xena, "channels", name="xena-private", private=True)

@@ -102,9 +102,13 @@ class SavedMessages:
             await self._row(user).delete(_SAVINGS[channel_id, message_id])
             await self._common.notifications.withdraw(user, reminder_key(channel_id, message_id))
 
+    async def savings(self, user: str) -> dict[tuple[str, str], Saving]:
+        """Return what a user has saved by the ids of channel and message, without checking access."""
+        return {each.key: each.value for each in await self._stored(user)}
+
     async def of(self, user: str) -> list[SavedMessage]:
         """Return the saved messages that a user may read. Reminders are first by time, then the latest."""
-        savings = {each.key: each.value for each in await self._stored(user)}
+        savings = await self.savings(user)
         found = [
             SavedMessage(access.channel, message, savings[access.channel.id, message.id])
             for access, message in await find_messages(self._table, user, savings)

@@ -8,6 +8,7 @@ from typing import Any, Final
 from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.channels.threads import MAX_COUNTED, THREADS_PER_PAGE
 from penncloud.services.chat.model import Channel, Message, is_channel_id
+from penncloud.services.formats.times import utc_time
 from penncloud.web.chat._frame import Title, frame_values
 from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import people_of
@@ -54,6 +55,15 @@ class _Views(ChatPages):
             saved=shown,
             next_offset=end if len(found) > end else 0,
         )
+
+    async def saved_ids(self, request: WebRequest) -> bytes:
+        """Return the time of each coming reminder, or null, by CHANNEL/ID."""
+        savings = await self._cloud.chat.saved.savings(request.login.name)
+        times = {
+            "/".join(key): utc_time(saving.remind_at) if saving.is_waiting else None
+            for key, saving in savings.items()
+        }
+        return json_response(request, times)
 
     async def save(self, request: WebRequest) -> bytes:
         """Save a message. With the fields of `later_choices`, also remind the user of it."""
@@ -111,5 +121,6 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/chat/threads")(pages.threads)
     app.route("/chat/threads/read", methods=["POST"], errors=ERRORS)(pages.read_thread)
     app.route("/chat/saved")(pages.saved)
+    app.route("/chat/saved/ids")(pages.saved_ids)
     app.route("/chat/saved", methods=["POST"], errors=ERRORS)(pages.save)
     app.route("/chat/saved/remove", methods=["POST"])(pages.remove)

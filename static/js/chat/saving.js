@@ -3,6 +3,7 @@
 import { postForm } from "../http.js";
 import { act, showNotice } from "../notice.js";
 import { showTime } from "../times.js";
+import { savingOf, showSaved } from "./saved-marks.js";
 
 const dialog = document.getElementById("remind");
 const form = dialog.querySelector("[data-choices]");
@@ -14,6 +15,12 @@ const remove = (channel, message) => send("/chat/saved/remove", { channel, messa
 
 /** Save a message. `time` has the fields of the macro `later_choices`. Throws RequestFailed. */
 export const save = (channel, message, time = {}) => send("/chat/saved", { channel, message, ...time });
+
+/** Return `apply` and `revert` for taking the mark from a saved message. */
+export function removalOf(channel, id) {
+  const time = savingOf(channel, id)?.later_at ?? null;
+  return { apply: () => showSaved(channel, id, undefined), revert: () => showSaved(channel, id, time) };
+}
 
 /** Ask for the time of a reminder. `onSet()` is called when it is stored. */
 export function remind(channel, message, onSet = () => {}) {
@@ -39,7 +46,8 @@ form.addEventListener("submit", async (event) => {
     if (chosen.message === message) {
       dialog.close();
     }
-    const undo = () => remove(channel, message).catch((error) => showNotice(error.message));
+    showSaved(channel, message, new Date(answer.remind_at * 1000).toISOString());
+    const undo = () => act({ ...removalOf(channel, message), send: () => remove(channel, message) });
     showNotice(`You will be reminded on ${text.textContent}.`, answer.is_new ? undo : undefined);
     onSet();
   } catch (error) {
@@ -53,12 +61,15 @@ form.addEventListener("submit", async (event) => {
 
 document.addEventListener("chat-action", ({ detail: { action, message, channel } }) => {
   const { id } = message.dataset;
+  const saving = savingOf(channel, id);
   if (action === "remind") {
     remind(channel, id);
+  } else if (action === "save" && saving) {
+    act({ ...removalOf(channel, id), send: () => remove(channel, id), text: "Removed from Saved", undo: () => save(channel, id, saving) });
   } else if (action === "save") {
     act({
-      apply: () => {},
-      revert: () => {},
+      apply: () => showSaved(channel, id, null),
+      revert: () => showSaved(channel, id, undefined),
       send: () => save(channel, id),
       text: "Saved for later",
       undo: (answer) => answer.is_new && remove(channel, id),

@@ -6,7 +6,7 @@ import { act } from "../notice.js";
 import { localizeTimes } from "../times.js";
 import "./forward.js";
 import "./link-previews.js";
-import { remind, save } from "./saving.js";
+import { remind, removalOf, save } from "./saving.js";
 
 // From the keys of the user's notifications, see services/chat/channels/notifications.py
 let threads = new Set(); // "CHANNEL/ROOT"
@@ -60,9 +60,16 @@ function removeSaved(card, send) {
   (next?.querySelector('[type="submit"]') ?? view()).focus();
   const { card: place, remindAt } = card.dataset;
   const time = new Date(remindAt) > Date.now() ? { later: "typed", later_at: remindAt } : {};
+  const mark = removalOf(...place.split("/"));
   act({
-    apply: () => { card.hidden = true; },
-    revert: () => { card.hidden = false; },
+    apply: () => {
+      card.hidden = true;
+      mark.apply();
+    },
+    revert: () => {
+      card.hidden = false;
+      mark.revert();
+    },
     send,
     text: "Removed from Saved",
     undo: () => save(...place.split("/"), time).then(refresh),

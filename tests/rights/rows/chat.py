@@ -120,6 +120,7 @@ MESSAGES = [
     finds("message"),
     does("POST /chat/threads/read channel=$channel&message=$reply", READ),
     does("POST /chat/saved channel=$channel&message=$latest(|&later=hour)", READ),
+    does("GET /chat/saved/ids", USERS),
     does("POST /chat/saved/remove channel=$channel&message=$message", USERS),
     sees(f'POST /chat/previews {{"links": ["{PAGE}?m=$message"]}}', READ),
     does(f'POST {PAGE}/messages/$message/forward {{"id": "{"a" * 32}", "to": "@$me"}}', READ),

@@ -36,6 +36,9 @@ class ViewTests(MessagesCase):
         await self.submit(ada, "/chat/saved", channel=GENERAL_ID, message=first, later="hour")
         await self.submit(ada, "/chat/saved", channel=GENERAL_ID, message=second)
         self.assertEqual(shown((await ada.get("/chat/saved")).text), [first, second])
+        _, times = await self.ask(ada, "/chat/saved/ids")
+        self.assertEqual([bool(times[f"{GENERAL_ID}/{x}"]) for x in (first, second)], [True, False])
+        self.assertEqual(await self.ask(await self.log_in("grace"), "/chat/saved/ids"), (200, {}))
         await self.submit(ada, "/chat/saved/remove", channel=GENERAL_ID, message=first)
         self.assertEqual(shown((await ada.get("/chat/saved")).text), [second])
         for status, fields in (
