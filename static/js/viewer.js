@@ -55,11 +55,16 @@ function load(url) {
 /** Show the file at this address. */
 async function show(url) {
   shown = url;
+  // At once, so that further keys do not act on the page below.
+  if (dialog && !dialog.open) {
+    dialog.showModal();
+  }
   let viewer;
   try {
     viewer = await load(url);
   } catch {
     if (shown === url) {
+      dialog?.close();
       location.assign(url);
     }
     return;
@@ -71,9 +76,6 @@ async function show(url) {
   forgetNotice();
   container.replaceChildren(document.importNode(viewer, true));
   document.title = `${viewer.dataset.title} · PennCloud`;
-  if (dialog && !dialog.open) {
-    dialog.showModal();
-  }
   showContent();
   (container.querySelector(`[${focused ?? "data-viewer-stage"}]:not([hidden])`) ?? find("stage")).focus();
 }
@@ -190,7 +192,9 @@ document.addEventListener("click", (event) => {
     return;
   }
   const link = event.target.closest("a");
-  if (!container.contains(event.target)) {
+  if (event.target === dialog && event.detail < 2) {
+    close(); // It is still empty.
+  } else if (!container.contains(event.target)) {
     if (link?.dataset.preview !== undefined) {
       event.preventDefault();
       if (!shown) {

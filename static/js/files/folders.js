@@ -35,6 +35,7 @@ export class Folders extends EventTarget {
     if (!new URLSearchParams(location.search).has("from")) {
       this.#record();
       this.#restoreScroll();
+      this.#focusViewed();
     }
   }
 
@@ -97,6 +98,15 @@ export class Folders extends EventTarget {
       this.#restoreScroll();
       const name = this.#focused.get(this.current.id) ?? "";
       this.#listing.focus(this.#listing.find(name) ?? this.#listing.rows[0], { preventScroll: true });
+    }
+  }
+
+  /** Return to the file whose page has led here. */
+  #focusViewed() {
+    const viewed = document.referrer.split("?")[0];
+    const isFresh = performance.getEntriesByType("navigation")[0]?.type === "navigate";
+    if (isFresh && document.activeElement === document.body) {
+      [...this.#listing.table.querySelectorAll("a[data-preview]")].find((link) => link.href.split("?")[0] === viewed)?.focus();
     }
   }
 
