@@ -111,7 +111,8 @@ function act(action, row) {
     const folder = listing.folder;
     const entries = row ? [entryOf(row)] : await listing.selection();
     if (entries?.length) {
-      await actions[action](entries, folder);
+      // The dialog for a name must not wait, because the user types on.
+      await actions[action](action === "rename" ? entries : await changes.confirmed(entries, folder), folder);
     }
   });
 }
@@ -121,7 +122,7 @@ listing.addEventListener("act", ({ detail }) => act(detail.action, detail.row));
 acceptMoves(listing, (dragged, source, target) => attempt(async () => {
   const entries = (await dragged)?.filter((entry) => entry.id !== target.id);
   if (entries?.length) {
-    await changes.move(entries, source, target);
+    await changes.move(await changes.confirmed(entries, source), source, target);
   }
 }));
 

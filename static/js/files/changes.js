@@ -3,9 +3,9 @@
 // The methods take entries and the id of their folder, which need not be shown any more.
 
 import { postJson } from "../http.js";
-import { act, showNotice } from "../notice.js";
+import { act, hideNotice, showNotice } from "../notice.js";
 import { askName, choose } from "./dialogs.js";
-import { showStar } from "./listing.js";
+import { entryOf, showStar } from "./listing.js";
 
 // Entries in one request: few enough to show progress. The server accepts up to 500.
 const BATCH = 100;
@@ -34,6 +34,8 @@ async function pickFolder(options) {
 export class Changes {
   #listing;
   #page;
+  // Those that the server has not answered, by folder and new name. `isFollowed` tells whether another action waits for `entry`.
+  #renamings = new Map();
 
   /** `page` has `showProblem(text)` and `showProgress(text)`. */
   constructor(listing, page) {
@@ -87,28 +89,69 @@ export class Changes {
     }
   }
 
-  /** The dialog waits for the server, so that a refused name can be corrected. */
-  async rename({ name, version }, folder) {
-    const send = async (old, newName) => (await postJson("/file/rename", { folder, name: old.name, version: old.version, new_name: newName })).entry;
-    const show = (oldName, entry) => {
-      this.#listing.replace(folder, oldName, entry);
-      this.#listing.focus(this.#listing.find(entry.name));
-    };
-    const renamed = await askName({
-      title: "Rename", label: `New name for “${name}”`, value: name, action: "Rename",
-      act: (newName) => this.#listing.hold(send({ name, version }, newName)),
-    });
-    if (!renamed || renamed.name === name) {
-      this.#listing.focus(this.#listing.find(name));
-      return;
-    }
-    show(name, renamed);
-    showNotice(`“${name}” renamed to “${renamed.name}”`, () => this.#act({
-      apply() {},
-      revert() {},
-      send: async () => show(renamed.name, await send({ name: renamed.name, version: "" }, name)),
+  /** Return the entries as the server has them when those that are being renamed have their names. */
+  confirmed(entries, folder) {
+    return Promise.all(entries.map((entry) => {
+      const renaming = this.#renamings.get(`${folder}/${entry.name}`);
+      return renaming ? Object.assign(renaming, { isFollowed: true }).entry : entry;
     }));
-    await this.#listing.refresh();
+  }
+
+  /** Ask for a new name. If the server refuses it, ask again: `refused` then has that `value` and the `problem`. */
+  async rename(entry, folder, refused = {}) {
+    const stored = this.confirmed([entry], folder).then(([each]) => each);
+    const name = await askName({
+      title: "Rename", label: `New name for “${entry.name}”`, value: entry.name, action: "Rename", ...refused,
+      act: (typed) => {
+        if (typed !== entry.name) {
+          if (this.#listing.rowsOf(folder, [{ name: typed }]).length) {
+            throw new Error(`“${typed}” already exists here.`);
+          }
+          const renamed = this.#setName(stored, folder, entry.name, typed);
+          const undo = () => this.#setName(renamed.then((each) => ({ ...each, version: "" })), folder, typed, entry.name);
+          showNotice(`“${entry.name}” renamed to “${typed}”`, undo);
+        }
+        return typed;
+      },
+    });
+    if (!this.#listing.table.contains(document.activeElement)) {
+      this.#listing.focus(this.#listing.find(name ?? entry.name));
+    }
+  }
+
+  /** Give the row `shown` another name, and then the entry, which `stored` promises. Return the entry afterwards. */
+  #setName(stored, folder, shown, name) {
+    const key = `${folder}/${name}`;
+    let renamed = {};
+    let problem = "";
+    const isAgreed = this.#act({
+      apply: () => this.#listing.showName(folder, shown, name),
+      revert: () => this.#listing.showName(folder, name, shown),
+      send: async () => {
+        const old = await stored;
+        try {
+          const { entry } = await post("/file/rename", { folder, name: old.name, version: old.version, new_name: name }, 1);
+          renamed = { ...entry, version: String(entry.version) };
+          this.#listing.replace(folder, name, entry);
+        } catch (error) {
+          problem = error.message;
+          throw error;
+        }
+      },
+    });
+    const renaming = { isFollowed: false, entry: isAgreed.then(async () => ({ ...(await stored), ...renamed })) };
+    this.#renamings.set(key, renaming);
+    renaming.entry.then((entry) => {
+      if (this.#renamings.get(key) === renaming) {
+        this.#renamings.delete(key);
+      }
+      const [row] = this.#listing.rowsOf(folder, [entry]);
+      if (problem && row && !renaming.isFollowed && !document.querySelector("dialog[open]")) {
+        hideNotice();
+        this.rename(entryOf(row), folder, { value: name, problem });
+      }
+    });
+    return renaming.entry;
   }
 
   /** Give the entries a star, or remove the stars if all have one. */

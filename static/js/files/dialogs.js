@@ -60,10 +60,11 @@ export function choose({ title, text, choices, forAll = false }) {
  * Ask for a name and call `act(name)`. If that throws, the dialog shows the error and stays open. Return the result of `act`, or
  * null if the dialog was cancelled.
  */
-export function askName({ title, label, value = "", action, act }) {
+export function askName({ title, label, value = "", problem = "", action, act }) {
   return inTurn(async () => {
     const dialog = find("ask");
     prepare(dialog, title, "");
+    showProblem(dialog, problem);
     dialog.querySelector("[data-for-all]").hidden = true;
     const field = dialog.querySelector("[data-field]");
     const input = dialog.querySelector("[data-input]");

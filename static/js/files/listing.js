@@ -215,8 +215,21 @@ export class Listing extends EventTarget {
   replace(folder, name, entry) {
     for (const row of this.rowsOf(folder, [{ name }])) {
       this.edits += 1;
-      row.replaceWith(this.row({ ...entry, is_starred: entryOf(row).isStarred }));
+      const next = this.row({ ...entry, is_starred: entryOf(row).isStarred });
+      const hadFocus = row.contains(document.activeElement);
+      checkboxOf(next).checked = checkboxOf(row).checked;
+      row.replaceWith(next);
+      if (hadFocus) {
+        this.focus(next, { preventScroll: true });
+      }
       this.changed();
+    }
+  }
+
+  /** Show a name that the server does not have yet. */
+  showName(folder, name, newName) {
+    for (const row of this.rowsOf(folder, [{ name }])) {
+      row.dataset.name = row.querySelector(".name bdi").textContent = newName;
     }
   }
 
