@@ -151,6 +151,14 @@ class PlanningJourney(CalendarCase):
         expect(titles).to_have_count(3)
         self.assertIn("X-APPLE-SORT-ORDER:7", self.exported(visitor))
 
+    def test_a_long_title_from_right_to_left_keeps_its_beginning(self):
+        visitor = self.new_user("rivka.reads")
+        self.store(visitor, " ".join(["משימה ארוכה"] * 14), kind="VTODO")
+        visitor.page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        visitor.page.keyboard.press("s")
+        box = visitor.page.locator("#task-list .title").bounding_box()
+        self.assertLess(box["x"] + box["width"], PHONE[0])
+
     def test_an_event_gets_a_free_time_a_reminder_a_room_and_a_file(self):
         self.cluster.penncloud("settings", "--meeting-service", "meet.example.org")
         self.addCleanup(self.cluster.penncloud, "settings", "--meeting-service", "none")

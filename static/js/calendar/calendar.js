@@ -17,6 +17,7 @@ import { drawTasks } from "./tasks.js";
 const YEAR_S = 365 * 24 * 3600;
 // After a longer absence, the calendar opens with today.
 const DAY_KEPT_S = 2 * 3600;
+const WHOLE_TITLE_CHARS = 150;
 const DAYS = { day: 1, week: 7, month: 0, agenda: 30, tasks: 0 };
 const LISTS = { agenda: "Agenda", tasks: "Tasks" };
 
@@ -222,6 +223,9 @@ function setShown(box) {
   });
 }
 
+/** Return whether a title in the grid is that of the event. The server shortens long ones. */
+const isWhole = (title) => title !== "(no title)" && title.length < WHOLE_TITLE_CHARS;
+
 const closeList = () => document.querySelector("#calendars:popover-open")?.hidePopover();
 
 const panel = new Panel(byId("panel"), {
@@ -238,7 +242,7 @@ const smallMonth = new SmallMonth(byId("small-month"), (date) => {
 
 const grid = new Grid(byId("grid"), {
   open: (event) => panel.open(event.url, event.title),
-  edit: (event) => panel.open(pathOf(event.url, "edit"), "Edit event"),
+  edit: (event) => panel.open(pathOf(event.url, "edit"), "Edit event", isWhole(event.title) ? event.title : null),
   create({ start, end = "", allDay }) {
     // On a phone, the days of a month are too small to show their events.
     if (!end && chosen().view === "month" && matchMedia("(max-width: 44rem)").matches) {

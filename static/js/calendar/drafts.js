@@ -1,13 +1,19 @@
 // What is typed into the form of an event stays in the tab until it is saved or cancelled.
 
 const TIMES = ["start_date", "start_time", "end_date", "end_time", "all_day", "days", "opened"];
-const sending = new Set(); // the keys of the drafts that are on their way to the server
+const sending = new Set(); // the drafts that are on their way to the server
 
 /** New events share one draft, so that it is found again at whatever time the user clicks. A prefilled form has its own. */
 function keyOf(url) {
   const { pathname, search, searchParams } = new URL(url, location.href);
   const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees"].some((name) => searchParams.has(name));
   return `calendar-draft:${pathname}${isBlank ? "" : search}`;
+}
+
+/** Return whether the form at this address opens with something that was typed before. */
+export function hasDraft(url) {
+  const draft = sessionStorage.getItem(keyOf(url));
+  return Boolean(draft) && !sending.has(draft);
 }
 
 /** A draft also has the values on which it is based, so the server notices what others have changed since. */
@@ -37,7 +43,7 @@ export function keepDraft(form, url) {
   const note = form.querySelector("[data-restored]");
   if ("isRefused" in form.dataset) {
     save();
-  } else if (sessionStorage.getItem(key) && !sending.has(key)) {
+  } else if (hasDraft(url)) {
     const hasChosenTime = new URL(url, location.href).searchParams.has("start");
     restore(form, new URLSearchParams(sessionStorage.getItem(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
     note.hidden = false;
@@ -60,10 +66,10 @@ export function keepDraft(form, url) {
     save();
     const sent = sessionStorage.getItem(key);
     isFinished = true;
-    sending.add(key);
+    sending.add(sent);
     return (isSaved) => {
       isFinished = isSaved;
-      sending.delete(key);
+      sending.delete(sent);
       // The user may have begun the next event meanwhile.
       if (isSaved && sessionStorage.getItem(key) === sent) {
         sessionStorage.removeItem(key);

@@ -93,6 +93,7 @@ export class Grid {
   #isScrolling = false;
   #isDragging = false;
   #nudged = null; // the event that keys have moved, with its new times, until Shift is released
+  #revealed = new Set(); // the ids of new events that were scrolled into view
   #focused = ""; // the id of the event that gets the focus when it is drawn again
 
   /** `actions`: open, edit and remove(event), create(times), move(event, times), announce(text), titled(text) and rested(). */
@@ -220,6 +221,12 @@ export class Grid {
   #drawn() {
     correctRoles(this.#root);
     this.restoreFocus();
+    // A new event can be at an hour that is out of view.
+    const added = [...this.#root.querySelectorAll(".unsaved [data-event]")].find((title) => !this.#revealed.has(title.dataset.event));
+    if (added) {
+      this.#revealed.add(added.dataset.event);
+      added.scrollIntoView({ block: "nearest", inline: "nearest" });
+    }
   }
 
   #rest() {

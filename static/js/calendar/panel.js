@@ -1,8 +1,10 @@
 // The dialog of the calendar, with the details or the form of an event or a task.
 
+import { holdPage } from "../leaving.js";
 import { loadPage } from "../navigation.js";
 import { hideNotice, showNotice } from "../notice.js";
 import { confirmed } from "./changes.js";
+import { hasDraft } from "./drafts.js";
 import { enhance } from "./forms.js";
 
 export class Panel {
@@ -15,6 +17,7 @@ export class Panel {
     this.#dialog = dialog;
     this.#actions = actions;
     dialog.addEventListener("close", () => actions.closed());
+    addEventListener("popstate", () => dialog.close());
     dialog.addEventListener("click", (event) => {
       const isBeside = event.target === dialog && !dialog.querySelector("[data-event-form], [data-task-form]");
       if (isBeside || event.target.closest("a[data-close]")) {
@@ -24,26 +27,41 @@ export class Panel {
     });
   }
 
-  /** Open the dialog at once, so that further keys are no shortcuts, and then load its content. */
-  async open(url, title) {
+  /**
+   * Open the dialog at once, so that further keys are no shortcuts, and then load its content. With `name`, the title of an
+   * event, that can be changed and saved meanwhile.
+   */
+  open(url, heading, name = new URL(url, location.href).pathname === "/calendar/new" ? "" : null) {
     this.#opening.abort();
-    const { signal } = (this.#opening = new AbortController());
-    const isNew = new URL(url, location.href).pathname === "/calendar/new";
-    const early = this.#showLoading(title, isNew);
-    const isWanted = () => !signal.aborted && this.#dialog.open;
-    try {
-      if (!isNew) {
-        await confirmed();
+    this.#opening = new AbortController();
+    const early = this.#showLoading(heading, name);
+    return this.#load(url, early, this.#opening.signal);
+  }
+
+  async #load(url, early, signal) {
+    const isSubmitted = () => "isSubmitted" in early.dataset;
+    const isWanted = () => isSubmitted() || (!signal.aborted && this.#dialog.open);
+    const loading = loadContent(url);
+    early.onsubmit = (event) => {
+      event.preventDefault();
+      if (isChanged(early)) {
+        early.dataset.isSubmitted = "";
+        this.#close();
+        showNotice("Saving…");
+        holdPage(loading.then(() => true, () => false));
       }
-      const content = (await loadPage(url)).querySelector("[data-panel]");
+    };
+    try {
+      const content = await loading;
       if (isWanted() && content) {
-        this.#show(content, url);
-        takeOver(early, content.querySelector("[data-event-form]"));
+        await this.#takeOver(early, content, url);
       } else if (isWanted()) {
         location.assign(url);
       }
     } catch (error) {
-      if (isWanted()) {
+      if (isWanted() && isChanged(early)) {
+        await this.#offerAgain(url, early, error.message);
+      } else if (isWanted()) {
         this.#dialog.close();
         showNotice(error.message);
         this.#actions.missed();
@@ -51,19 +69,74 @@ export class Panel {
     }
   }
 
+  /** Put the title that was typed early into the loaded form. If it was submitted, save the form without showing it. */
+  async #takeOver(early, content, url) {
+    const typed = early.elements.title;
+    const form = content.querySelector("[data-event-form]");
+    const isSubmitted = "isSubmitted" in early.dataset;
+    // A draft has other fields that the user has not seen yet, and a series has the choice of its events.
+    const isComplete = isSubmitted && form?.elements.title && !form.elements.scope && !hasDraft(url);
+    if (isSubmitted && !isComplete) {
+      await this.#whenClosed();
+    }
+    if (isComplete) {
+      this.#enhance(content, url);
+    } else {
+      this.#show(content, url);
+    }
+    if (isChanged(early) && form?.elements.title) {
+      form.elements.title.value = typed.value;
+    }
+    if (isComplete) {
+      form.dispatchEvent(new SubmitEvent("submit", { bubbles: true, cancelable: true }));
+    } else if (!early.hidden && form?.elements.title?.value === typed.value) {
+      form.elements.title.setSelectionRange(typed.selectionStart, typed.selectionEnd);
+    }
+  }
+
+  /** Keep the title that was typed for a form that could not be loaded. Enter tries again. */
+  async #offerAgain(url, early, problem) {
+    if ("isSubmitted" in early.dataset) {
+      await this.#whenClosed();
+      delete early.dataset.isSubmitted;
+    }
+    const content = early.parentElement;
+    content.ariaBusy = null;
+    Object.assign(content.querySelector("p"), { className: "problem", role: "alert", textContent: `${problem} Press Enter to try again.` });
+    this.#mount(content);
+    early.elements.title.focus();
+    early.onsubmit = (event) => {
+      this.#opening = new AbortController();
+      this.#load(url, early, this.#opening.signal);
+      early.onsubmit(event);
+    };
+  }
+
+  #close() {
+    this.#dialog.close();
+    // Until the next frame, the hidden field would still get the keys.
+    if (this.#dialog.contains(document.activeElement)) {
+      document.activeElement.blur();
+    }
+  }
+
+  async #whenClosed() {
+    while (this.#dialog.open) {
+      await new Promise((resolve) => this.#dialog.addEventListener("close", resolve, { once: true }));
+    }
+    hideNotice();
+  }
+
   /** Return the form for what is typed meanwhile. */
-  #showLoading(title, isNew) {
+  #showLoading(title, name) {
     const content = document.getElementById("loading-panel").content.firstElementChild.cloneNode(true);
     const form = content.querySelector("form");
     const heading = Object.assign(document.createElement("h1"), { id: "event-heading", dir: "auto", tabIndex: -1, textContent: title });
     content.querySelector("header").append(heading);
-    form.hidden = !isNew;
-    form.addEventListener("submit", (event) => {
-      event.preventDefault();
-      form.dataset.isSubmitted = "";
-    });
+    form.hidden = name === null;
+    form.elements.title.defaultValue = name ?? "";
     this.#mount(content);
-    (isNew ? form.elements.title : heading).focus();
+    (form.hidden ? heading : form.elements.title).focus();
     return form;
   }
 
@@ -78,28 +151,29 @@ export class Panel {
 
   #show(content, url) {
     this.#mount(content);
+    this.#enhance(content, url);
+  }
+
+  #enhance(content, url) {
     enhance(content, url, async (submission) => {
-      this.#dialog.close();
+      if (content.isConnected) {
+        this.#close();
+      }
       await this.#actions.submit(submission);
       const again = submission.again();
       if (again && submission.form.matches("[data-event-form], [data-task-form]")) {
-        while (this.#dialog.open) {
-          await new Promise((resolve) => this.#dialog.addEventListener("close", resolve, { once: true }));
-        }
-        hideNotice();
+        await this.#whenClosed();
         this.#show(again, url);
       }
     });
   }
 }
 
-function takeOver(early, form) {
-  const title = early.elements.title.value;
-  if (title) {
-    form.elements.title.value = title;
-    // A restored draft has other fields that the user has not seen yet.
-    if ("isSubmitted" in early.dataset && form.querySelector("[data-restored]").hidden) {
-      form.requestSubmit();
-    }
+const isChanged = ({ elements: { title } }) => title.value !== title.defaultValue;
+
+async function loadContent(url) {
+  if (new URL(url, location.href).pathname !== "/calendar/new") {
+    await confirmed();
   }
+  return (await loadPage(url)).querySelector("[data-panel]");
 }
