@@ -11,7 +11,7 @@ from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
 
 # A path with a slash at its end is a folder.
-_CREATE = """async (paths) => {
+CREATE = """async (paths) => {
   const csrf = document.querySelector("meta[name=csrf]").content;
   const headers = {"x-csrf-token": csrf, accept: "application/json"};
   const ids = {"": "root"};
@@ -48,7 +48,7 @@ class MovingAroundJourney(Journey):
     def user_with(self, name: str, *paths: str) -> Visitor:
         visitor = self.new_user(name)
         visitor.page.goto(self.origin(visitor) + "/files/")
-        visitor.page.evaluate(_CREATE, paths)
+        visitor.page.evaluate(CREATE, paths)
         visitor.page.reload()
         return visitor
 
