@@ -52,17 +52,17 @@ class MovingJourney(CalendarCase):
         expect(near).to_be_visible()
         visitor.slow_down()
         page.evaluate("window.isSamePage = true")
-        hours = page.locator(".ec-main")
-        hours.evaluate("(element) => { element.scrollTop = 450; }")
 
         keys.type("jjcDinner with Jack\n")
         expect(page.get_by_role("button", name="Dinner with Jack")).to_contain_text("Mar 18")
         self.wait_until_stored(visitor, "SUMMARY:Dinner with Jack")
         expect(far).to_be_visible()
-        expect(hours).to_have_js_property("scrollTop", 450)
+        hours = page.locator(".ec-main")
+        hours.evaluate("(element) => { element.scrollTop = 450; }")
         page.go_back()
         page.go_back()
         expect(near).to_be_visible()
+        expect(hours).to_have_js_property("scrollTop", 450)
 
         page.get_by_role("button", name="Wednesday, March 4, 2037").focus()
         for key in ("ArrowDown", "ArrowDown", "Enter", "d"):

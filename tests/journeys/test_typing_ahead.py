@@ -27,6 +27,7 @@ class TypingAheadJourney(CalendarCase):
 
     def test_events_are_created_and_renamed_before_their_forms_have_arrived(self):
         visitor = self.new_user("tilda.types")
+        self.new_user("ute.guest")
         page, keys = visitor.page, visitor.page.keyboard
         page.goto(self.origin(visitor) + WEEK)
         visitor.slow_down()
@@ -39,13 +40,20 @@ class TypingAheadJourney(CalendarCase):
         expect(titles).to_have_count(3)
         self.assertCountEqual(titles.all_text_contents(), ["One", "Two", "Three"])
 
+        keys.type("cFour")
+        page.get_by_label("Attendees").fill("ute.guest,")
+        page.get_by_label("Place").fill("Hall")
+        page.get_by_role("button", name="Save").click()
         held = self.hold(page, "**/edit/**")
-        page.get_by_role("button", name="Two").press("e")
+        page.get_by_role("button", name="Four").press("e")
         keys.press("End")
         keys.type(" more\n")
         wait_for(page, lambda: held, "the request")
         self.release(page, "**/edit/**", held)
-        self.wait_until_stored(visitor, "SUMMARY:Two more")
+        self.wait_until_stored(visitor, "SUMMARY:Four more")
+        stored = self.exported(visitor).replace("\r\n ", "")
+        self.assertIn("mailto:ute.guest@", stored)
+        self.assertIn("LOCATION:Hall", stored)
 
     def test_a_title_stays_if_its_form_cannot_be_loaded(self):
         visitor = self.new_user("tobias.tries")
