@@ -77,6 +77,27 @@ class TypingAheadJourney(CalendarCase):
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("button", name="Night train")).to_be_in_viewport()
 
+    def test_an_event_is_moved_again_while_its_view_arrives(self):
+        visitor = self.new_user("milan.moves")
+        page, keys = visitor.page, visitor.page.keyboard
+        self.store(visitor, "Review", "DTSTART:20370303T100000", "DURATION:PT1H")
+        page.reload()
+        view = re.compile(r"/calendar\?view=")
+        held = self.hold(page, view)
+        page.get_by_role("button", name="Review").press("Shift+ArrowRight")
+        self.wait_until_stored(visitor, "20370304T100000")
+        wait_for(page, lambda: held, "the request")
+        keys.down("Shift")
+        keys.press("ArrowRight")
+        self.release(page, view, held)
+        # Once a view has this calendar, it also has the first move.
+        csrf = page.locator("meta[name=csrf]").get_attribute("content")
+        fields = {"csrf": csrf, "title": "Choir", "color": "#2563eb"}
+        page.request.post(self.origin(visitor) + "/calendar/add", form=fields)
+        expect(page.get_by_label("Choir", exact=True)).to_be_visible()
+        keys.up("Shift")
+        self.wait_until_stored(visitor, "20370305T100000")
+
     def test_back_closes_the_dialog_of_the_view_that_it_leaves(self):
         visitor = self.new_user("bea.backs")
         page = visitor.page

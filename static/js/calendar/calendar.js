@@ -147,7 +147,7 @@ const navigation = new Navigation({
   show({ page, endLoading }) {
     keepScroll();
     const focused = replaceParts(page);
-    endLoading();
+    endLoading(grid.isBusy || isAsking);
     draw();
     if (shownList()) {
       restoreScroll(loadedUrl, shownList());

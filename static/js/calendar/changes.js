@@ -22,13 +22,18 @@ export async function confirmed() {
   await running;
 }
 
-/** Call this before a view is loaded, and its result afterwards. It ends the expectations if the view has all changes. */
+/**
+ * Call this before a view is loaded, and its result afterwards. It ends the expectations if the view has all changes.
+ * `isHeld` tells that the grid still shows its earlier events, because the user is moving one.
+ */
 export function beginLoading() {
   const before = isSending() ? NaN : steps;
-  return () => {
+  return (isHeld) => {
     if (before === steps) {
       expected.clear();
-      etags.clear();
+      if (!isHeld) {
+        etags.clear();
+      }
     }
   };
 }
