@@ -155,3 +155,12 @@ class TypingAheadJourney(CalendarCase):
         page.reload()
         page.keyboard.press("Escape")
         expect(link(page, "b.txt")).to_be_focused()
+
+    def test_a_double_click_on_share_asks_for_one_dialog(self):
+        """Two would send each form twice."""
+        page = self.files_of("doris.doubles", "a.txt").page
+        asked = []
+        page.on("request", lambda each: asked.append(each.url))
+        page.get_by_role("button", name="Share a.txt").dblclick()
+        expect(page.get_by_role("dialog", name="Share “a.txt”")).to_be_visible()
+        self.assertEqual(sum("/file/share?" in url for url in asked), 1)

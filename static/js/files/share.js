@@ -4,6 +4,7 @@ import { activateCopyButtons } from "../copy.js";
 import { request } from "../http.js";
 
 const load = async (url, options) => (await request(url, options)).text();
+let isLoading = false;
 
 // A changed right is saved at once.
 document.addEventListener("change", ({ target }) => {
@@ -19,7 +20,11 @@ export async function share(folder, name) {
     content.innerHTML = html;
     activateCopyButtons(content);
   };
-  fill(await load(`/file/share?${new URLSearchParams({ folder, name })}`));
+  if (isLoading) {
+    return; // After a double click, each form would be sent twice.
+  }
+  isLoading = true;
+  fill(await load(`/file/share?${new URLSearchParams({ folder, name })}`).finally(() => (isLoading = false)));
   dialog.querySelector("[data-title]").textContent = `Share “${name}”`;
   const submit = async (event) => {
     event.preventDefault();
