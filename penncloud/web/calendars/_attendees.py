@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import chain
 from typing import Final
 
 from attrs import frozen
@@ -162,10 +163,14 @@ class _Bar:
 
 @frozen
 class _Suggestions:
-    """Starts and ends at which all are free, but for the `unknown` number whose times were not read."""
+    """Starts and ends at which all are free, but for the `unknown` number whose times were not read.
+
+    ignores_hours: no time is within the working hours of all, so these are within the organizer's.
+    """
 
     times: Sequence[tuple[datetime, datetime]]
     unknown: int
+    ignores_hours: bool
 
 
 def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[float]) -> object:
@@ -241,9 +246,14 @@ def mount(app: Application, context: WebContext) -> None:
             coming = await gather(busy(each, earliest, stop) for each in shown)
             hours = await preferences_of(context.cloud.calendars, login.name)
             taken = [each for some in coming for each in some or ()]
+            time_off = context.cloud.scheduling.availability.time_off
+            off = await gather(time_off(login.name, each, earliest) for each in shown)
+            common = free_starts(chain(taken, *off), earliest, end - start, hours)
+            starts = common or free_starts(taken, earliest, end - start, hours)
             suggestions = _Suggestions(
-                [(x, x + (end - start)) for x in free_starts(taken, earliest, end - start, hours)],
+                [(x, x + (end - start)) for x in starts],
                 len(labels) - sum(each is not None for each in coming),
+                ignores_hours=not common,
             )
         return context.page(
             request,

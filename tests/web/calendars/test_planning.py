@@ -61,6 +61,26 @@ class SuggestionTests(PlanningCase):
         self.assertEqual(await self.suggested(end_time="18:00"), [])
         self.assertIn("there is no other time", self.text)
 
+    async def test_they_are_in_the_hours_of_attendees_whose_zone_is_known(self):
+        await self.prefer(await self.browser_of("grace"), work_start="10:00", work_days=["1"])
+        self.assertEqual((await self.suggested())[0], "12-01T14:15")
+        await self.cloud.people.update("grace", time_zone="America/New_York")
+        times = await self.suggested()
+        self.assertEqual(times, ["12-05T16:00", "12-12T16:00", "12-19T16:00", "12-26T16:00"])
+        self.assertNotIn("only yours", self.text)
+
+    async def test_the_day_of_an_attendee_can_be_another_one(self):
+        await self.prefer(work_start="14:00", work_end="20:00", work_days=["4", "6"])
+        await self.cloud.people.update("grace", time_zone="Asia/Tokyo")
+        times = await self.suggested(zone="America/New_York")
+        self.assertEqual(times, ["12-03T19:00", "12-10T19:00", "12-17T19:00", "12-24T19:00"])
+
+    async def test_without_common_hours_they_are_in_those_of_the_organizer_and_say_so(self):
+        await self.cloud.people.update("grace", time_zone="Asia/Tokyo")
+        times = await self.suggested(zone="America/New_York")
+        self.assertEqual(times, ["12-01T14:15", "12-01T15:15", "12-04T09:00", "12-04T10:00"])
+        self.assertIn("only yours", self.text)
+
     async def test_impossible_hours_are_refused(self):
         self.assertIn("end before they start", (await self.prefer(work_end="08:00")).text)
         self.assertIn("at least one", (await self.prefer(work_days=[])).text)

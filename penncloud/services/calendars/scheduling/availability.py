@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import UTC, tzinfo
+from datetime import UTC, datetime, tzinfo
 
 from attrs import frozen
 
 from penncloud.services.calendars.busy import Busy, busy_times
 from penncloud.services.calendars.calendars import Calendars
-from penncloud.services.calendars.preferences import opaque_calendars
+from penncloud.services.calendars.preferences import opaque_calendars, preferences_of
 from penncloud.services.calendars.scheduling.addresses import Addresses
+from penncloud.services.calendars.scheduling.suggestions import time_off
 from penncloud.services.calendars.view import BusyTimes, CalendarView
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.identity.people import People
@@ -50,6 +51,15 @@ class Availability:
         return await busy_times(
             views, start_s, end_s, zone, [*own, address], without_uid=without_uid
         )
+
+    async def time_off(self, user: str, address: str, earliest: datetime) -> list[Busy]:
+        """Return the times outside the working hours of another user whose profile has a zone."""
+        if comparable(address) == self._addresses.main(user):
+            return []
+        name = (await self._addresses.route(comparable(address), user)).user
+        if name in ("", user) or not (person := await self._people.get(name)).time_zone:
+            return []
+        return list(time_off(await preferences_of(self._calendars, name), person.zone, earliest))
 
     async def calendars_of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return the calendars whose events make a user busy."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from itertools import islice
+from math import inf
 from typing import Final
 
 from penncloud.services.calendars.busy import Busy
@@ -29,6 +30,16 @@ def free_starts(
             )
             found += islice(_within(taken, max(opening, earliest), closing, length), _PER_DAY)
     return found[:_SUGGESTED]
+
+
+def time_off(hours: Preferences, zone: tzinfo, earliest: datetime) -> Iterator[Busy]:
+    """Yield the times outside somebody's working hours, for all days that `free_starts` searches."""
+    first, since_s = earliest.astimezone(zone).date(), -inf
+    for day in (first + timedelta(offset) for offset in range(SEARCHED_DAYS + 1)):
+        if day.weekday() in hours.work_days:
+            yield Busy(since_s, datetime.combine(day, hours.work_start, zone).timestamp(), "BUSY")
+            since_s = datetime.combine(day, hours.work_end, zone).timestamp()
+    yield Busy(since_s, inf, "BUSY")
 
 
 def _within(
