@@ -7,7 +7,7 @@ from pathlib import Path
 
 from playwright.sync_api import Locator, Page, Route, expect
 
-from tests.journeys.browser import Visitor
+from tests.journeys.browser import PHONE, Visitor
 from tests.journeys.journey import Journey
 
 # A path with a slash at its end is a folder.
@@ -24,6 +24,8 @@ CREATE = """async (paths) => {
     ids[path] = (await answer.json()).entry.id;
   }
 }"""
+
+_OUTLINE = "(use) => { const box = use.getBBox(); return [box.width, box.height]; }"
 
 _DROP = """(target) => {
   const dataTransfer = new DataTransfer();
@@ -184,3 +186,16 @@ class MovingAroundJourney(Journey):
         expect(row(guest.page, "may.txt")).to_be_visible()
         guest.page.goto(copied)
         expect(guest.page.get_by_role("region", name="Content")).to_contain_text("may.txt")
+
+
+class ToolbarJourney(Journey):
+    def test_new_folder_and_upload_folder_have_different_outlines_on_a_phone(self):
+        visitor = self.new_user("ida.icons")
+        page = visitor.page
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        page.goto(self.origin(visitor) + "/files/")
+        new, upload = (
+            page.locator(f"[data-tool={tool}] use").evaluate(_OUTLINE)
+            for tool in ("new-folder", "upload-folder")
+        )
+        self.assertNotEqual(new, upload)
