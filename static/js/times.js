@@ -75,7 +75,8 @@ function showClock(element) {
   const date = new Date(`${element.dateTime.slice(0, 10)}T${element.dateTime.slice(11) || "00:00"}Z`);
   const inUtc = (options) => new Intl.DateTimeFormat(undefined, { timeZone: "UTC", ...options }).format(date);
   const isThisYear = inUtc({ year: "numeric" }) === yearOnly.format(new Date());
-  element.textContent = inUtc(isThisYear ? { day: "numeric", month: "short" } : { dateStyle: "medium" });
+  const ofDay = isThisYear ? { day: "numeric", month: "short" } : { dateStyle: "medium" };
+  element.textContent = inUtc(element.dataset.style === "clock" ? { hour: "numeric", minute: "2-digit" } : ofDay);
 }
 
 /** Show all <time datetime> elements in `root` in local time. */

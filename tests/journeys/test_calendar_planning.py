@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE, wait_for
@@ -40,6 +42,17 @@ class CalendarCase(Journey):
         held = []
         page.route(pattern, lambda route, _request: held.append(route))
         return held
+
+
+class DetailsJourney(CalendarCase):
+    def test_the_time_in_another_zone_has_the_format_of_the_others(self):
+        visitor = self.new_user("tom.twelve")
+        self.store(visitor, "Call", "DTSTART;TZID=Asia/Tokyo:20370304T230000", "DURATION:PT1H")
+        visitor.page.goto(self.origin(visitor) + WEEK)
+        visitor.page.get_by_role("button", name="Call").click()
+        expect(visitor.page.locator(".facts dd").first).to_contain_text(
+            re.compile(r":00\s[AP]M\s+11:00\sPM in Asia/Tokyo")
+        )
 
 
 class MovingJourney(CalendarCase):

@@ -126,7 +126,7 @@ class FormTests(PagesCase):
         self.assertEqual(await self.shown(in_tokyo), ["12-04T23:00 <b>Tea</b>"])
         page = (await self.browser.get((await self.events())[0]["url"])).text
         for text in ("&lt;b&gt;Tea", "15:00", "09:00 in America/New York", "10 minutes before"):
-            self.assertIn(text, page)
+            self.assertIn(text, page.replace("</time>", ""))
 
     async def test_whole_days_include_the_last_one_in_every_zone(self):
         await self.create(all_day="on", end_date="2023-12-05")

@@ -93,8 +93,10 @@ class ProposalTests(MailCase):
     async def test_proposal_of_outlook_is_shown_in_both_places_and_counts_as_an_answer(self):
         for path in (await self.propose(OUTLOOK), EVENT):
             page = await self.page(path)
-            self.assertRegex(page, r"(?s)proposes.*8 Mar 2027, 15:00.*&lt;b&gt;Later, please")
+            text = re.sub("</?time[^>]*>", "", page)
+            self.assertRegex(text, r"(?s)proposes.*8 Mar 2027, 15:00.*&lt;b&gt;Later, please")
             self.assertNotIn("trust the sender", page)
+        self.assertRegex(await self.page(), 'proposes.*"clock">15:00<.*"clock">16:00<')
         self.assertNotIn("<dt>When</dt>", await self.page("/mail/inbox/1"))
         item = await (await self.view()).get("own.ics")
         self.assertEqual(item.content.main.all("ATTENDEE")[1].parameter("PARTSTAT"), "TENTATIVE")

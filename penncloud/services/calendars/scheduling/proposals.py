@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import tzinfo
+from datetime import datetime, tzinfo
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -26,7 +26,10 @@ from penncloud.services.formats.addresses import NamedAddress
 
 @frozen
 class ShownProposal:
-    """A proposal in words. `present` is the time that the event has."""
+    """A proposal in words. `present` is the time that the event has.
+
+    `start` and `end` are on the reader's clock, and None for whole days.
+    """
 
     id: str
     state: State
@@ -35,6 +38,8 @@ class ShownProposal:
     present: str
     comment: str
     is_for_series: bool
+    start: datetime | None = None
+    end: datetime | None = None
 
 
 def describe(item: Item, proposal: Proposal, zone: tzinfo) -> ShownProposal:
@@ -48,6 +53,7 @@ def describe(item: Item, proposal: Proposal, zone: tzinfo) -> ShownProposal:
         when(found, zone) if found else "",
         proposal.comment,
         item.content.series.repeats and not proposal.key,
+        *(x.astimezone(zone) if x.tzinfo else x for x in (start, end) if isinstance(x, datetime)),
     )
 
 
