@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from itertools import chain
 from typing import Final
 
 from attrs import frozen
@@ -18,7 +17,7 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling.participants import address_of, participants
-from penncloud.services.calendars.scheduling.suggestions import SEARCHED_DAYS, free_starts
+from penncloud.services.calendars.scheduling.suggestions import OFF, SEARCHED_DAYS, free_starts
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 from penncloud.services.formats.addresses import NamedAddress, comparable
 from penncloud.services.identity.profiles import Person
@@ -224,7 +223,9 @@ def mount(app: Application, context: WebContext) -> None:
 
         shown = list(labels)[:MAX_FREE_TIMES]
 
-        async def busy(address: str, first: datetime, stop: datetime) -> list[Busy] | None:
+        async def busy(
+            address: str, first: datetime, stop: datetime, *, with_time_off: bool = False
+        ) -> list[Busy] | None:
             try:
                 return await context.cloud.scheduling.availability.busy(
                     login.name,
@@ -233,6 +234,7 @@ def mount(app: Application, context: WebContext) -> None:
                     instant(stop),
                     zone,
                     without_uid=form.text("uid", ""),
+                    with_time_off=with_time_off,
                 )
             except TooManyRepetitions:
                 return None
@@ -243,13 +245,12 @@ def mount(app: Application, context: WebContext) -> None:
             now = datetime.fromtimestamp(context.environment.now(), zone)
             earliest = max(now, start + timedelta(minutes=1))
             stop = earliest + timedelta(SEARCHED_DAYS)
-            coming = await gather(busy(each, earliest, stop) for each in shown)
+            coming = await gather(busy(x, earliest, stop, with_time_off=True) for x in shown)
             hours = await preferences_of(context.cloud.calendars, login.name)
             taken = [each for some in coming for each in some or ()]
-            time_off = context.cloud.scheduling.availability.time_off
-            off = await gather(time_off(login.name, each, earliest) for each in shown)
-            common = free_starts(chain(taken, *off), earliest, end - start, hours)
-            starts = common or free_starts(taken, earliest, end - start, hours)
+            common = free_starts(taken, earliest, end - start, hours)
+            events = (each for each in taken if each.kind != OFF)
+            starts = common or free_starts(events, earliest, end - start, hours)
             suggestions = _Suggestions(
                 [(x, x + (end - start)) for x in starts],
                 len(labels) - sum(each is not None for each in coming),

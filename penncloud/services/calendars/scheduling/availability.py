@@ -32,34 +32,31 @@ class Availability:
         zone: tzinfo = UTC,
         *,
         without_uid: str = "",
+        with_time_off: bool = False,
     ) -> list[Busy] | None:
         """Return the busy times at an address, or None unless it is that of one user or of a room.
 
         `zone` applies to whole days if the person has chosen none. Raises TooManyRepetitions.
+        with_time_off: adds the `time_off` of another user whose profile has a zone.
         """
         address = comparable(address)
         route = await self._addresses.route(address, user)
         views: Sequence[CalendarView[BusyTimes]]
+        off = list[Busy]()
         if route.room:
             views, own = [await self._addresses.rooms.calendar(route.room.name)], []
         elif route.user:
             person = await self._people.get(route.user)
             views, own = await self.calendars_of(route.user), [self._addresses.main(route.user)]
             zone = person.zone if person.time_zone else zone
+            if with_time_off and person.time_zone and route.user != user:
+                hours = await preferences_of(self._calendars, route.user)
+                off += time_off(hours, datetime.fromtimestamp(start_s, zone))
         else:
             return None
-        return await busy_times(
+        return off + await busy_times(
             views, start_s, end_s, zone, [*own, address], without_uid=without_uid
         )
-
-    async def time_off(self, user: str, address: str, earliest: datetime) -> list[Busy]:
-        """Return the times outside the working hours of another user whose profile has a zone."""
-        if comparable(address) == self._addresses.main(user):
-            return []
-        name = (await self._addresses.route(comparable(address), user)).user
-        if name in ("", user) or not (person := await self._people.get(name)).time_zone:
-            return []
-        return list(time_off(await preferences_of(self._calendars, name), person.zone, earliest))
 
     async def calendars_of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return the calendars whose events make a user busy."""

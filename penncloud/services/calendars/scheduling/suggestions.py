@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta, tzinfo
+from datetime import datetime, timedelta
 from itertools import islice
 from math import inf
 from typing import Final
@@ -12,6 +12,7 @@ from penncloud.services.calendars.busy import Busy
 from penncloud.services.calendars.preferences import Preferences
 
 SEARCHED_DAYS: Final = 28
+OFF: Final = "BUSY-UNAVAILABLE"  # the `Busy.kind` of times outside the working hours
 _SUGGESTED: Final = 4
 _PER_DAY: Final = 2
 _STEP: Final = timedelta(minutes=15)
@@ -32,14 +33,14 @@ def free_starts(
     return found[:_SUGGESTED]
 
 
-def time_off(hours: Preferences, zone: tzinfo, earliest: datetime) -> Iterator[Busy]:
-    """Yield the times outside somebody's working hours, for all days that `free_starts` searches."""
-    first, since_s = earliest.astimezone(zone).date(), -inf
+def time_off(hours: Preferences, earliest: datetime) -> Iterator[Busy]:
+    """Yield the times outside working hours in the zone of `earliest`, for all searched days."""
+    first, zone, since_s = earliest.date(), earliest.tzinfo, -inf
     for day in (first + timedelta(offset) for offset in range(SEARCHED_DAYS + 1)):
         if day.weekday() in hours.work_days:
-            yield Busy(since_s, datetime.combine(day, hours.work_start, zone).timestamp(), "BUSY")
+            yield Busy(since_s, datetime.combine(day, hours.work_start, zone).timestamp(), OFF)
             since_s = datetime.combine(day, hours.work_end, zone).timestamp()
-    yield Busy(since_s, inf, "BUSY")
+    yield Busy(since_s, inf, OFF)
 
 
 def _within(
