@@ -3,6 +3,7 @@
 /* exported logIn, listFolders, createFolder, readFolder, write, moveAll, answerAs, rightsIn */
 
 const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
+const ASK_AGAIN_MS = 30_000;
 const account = MailServices.accounts.defaultAccount;
 const root = account.incomingServer.rootFolder;
 
@@ -46,9 +47,15 @@ async function createFolder(name) {
   await until(() => findFolder(name));
 }
 
+/** On a busy machine, a request can stay without an answer, so the user asks again. A connection that hangs stays in use. */
 async function update(name) {
   const folder = findFolder(name);
-  await request((listener) => MailServices.imap.selectFolder(folder, listener, null));
+  let timer;
+  await request((listener) => {
+    const ask = () => MailServices.imap.selectFolder(folder, listener, null);
+    timer = setInterval(ask, ASK_AGAIN_MS);
+    ask();
+  }).finally(() => clearInterval(timer));
   return folder;
 }
 
