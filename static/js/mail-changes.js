@@ -8,7 +8,7 @@ import {
 } from "./mail-list.js";
 import { closeMessage, openRow } from "./mail-navigation.js";
 import { mailUrl, messageAt } from "./mail-place.js";
-import { clearSelection } from "./mail-selection.js";
+import { clearSelection, isEverythingSelected } from "./mail-selection.js";
 import { act, afterActions, hideNotice, showNotice } from "./notice.js";
 import { isMessageShown, openPath } from "./reading-pane.js";
 
@@ -45,7 +45,7 @@ export async function run(change) {
       if (hasProgress) {
         hideNotice();
       }
-      return { text: notice.firstChild.textContent.trim(), opposite: change };
+      return { text: notice.firstChild.textContent.trim(), opposite: change, areGone: "gone" in notice.dataset };
     }
     showNotice(notice.firstElementChild.textContent);
     notices.firstElementChild.after(progress);
@@ -123,6 +123,9 @@ function removalOf({ paths, rows: removed }) {
 const fieldsOf = ({ paths, conversations }) => ({ messages: paths.map(messageAt), conversations });
 
 export const hasChoice = () => currentChoice() !== null;
+
+/** Return whether the user has chosen all messages of a folder or search, also those on other pages. */
+export const isEverythingChosen = () => isEverythingSelected() && Boolean(currentChoice()?.isSelection);
 
 /**
  * Take the chosen messages out of the list, as `act` does. `send({ messages, conversations })` gets the fields of a BulkChange,
@@ -225,15 +228,22 @@ export function changeMessages(action, choice) {
     changeEverything(action, everything);
     return;
   }
+  const text = describe(action, choice);
   async function sendChange() {
     const result = await run({ ...action, ...fieldsOf(choice) });
-    if (action.action === "move" && !result.opposite.total) {
+    const { total, threads } = result.opposite;
+    if (result.areGone) {
+      showNotice(result.text);
+    } else if (action.action === "move" && !total) {
       throw new Error("These messages cannot be moved to that folder.");
+    } else if (Math.min(total, threads?.length ?? total) < choice.paths.length && notices.firstElementChild?.textContent === text) {
+      // Only some were changed. "Undo" stays.
+      notices.firstElementChild.textContent = result.text;
     }
     return result;
   }
   const undo = action.action === "delete" ? null : ({ opposite }) => run(opposite);
-  actOnList({ ...effectOf(action, choice), text: describe(action, choice), send: sendChange, undo });
+  actOnList({ ...effectOf(action, choice), text, send: sendChange, undo });
 }
 
 /** Ask before messages are deleted forever. */

@@ -2,6 +2,7 @@
 
 import { postJson } from "./http.js";
 import { mailUrl } from "./mail-place.js";
+import { showNotice } from "./notice.js";
 
 let dialog = null;
 
@@ -36,6 +37,10 @@ const changes = document.querySelector("#mail-list, #reading") && await import("
 
 async function snooze() {
   const button = document.querySelector("[data-snooze]");
+  if (button && changes.isEverythingChosen()) {
+    showNotice("Only one page of messages can be snoozed at a time. Nothing was snoozed.");
+    return;
+  }
   const time = button && changes.hasChoice() && await chooseTime(button.dataset.snooze);
   if (time) {
     const isAgain = "again" in button.dataset;

@@ -5,6 +5,8 @@ import { checkboxOf, keyOf, listUrl, rows, selectedRows } from "./mail-list.js";
 let everything = null; // all messages of the folder or search, as the server expects them
 let selectedList = "";
 
+export const isEverythingSelected = () => everything !== null;
+
 /** Clear the selection. If it was everything, return that as the fields of a BulkChange. */
 export function clearSelection() {
   const selected = everything;

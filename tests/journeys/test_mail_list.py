@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, Route, expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.mail_case import MailCase
@@ -134,6 +134,8 @@ class MailListJourney(MailCase):
         page.get_by_label("Select all").check()
         self.check_page(xenia)
         page.get_by_role("button", name="Select all 120 messages in Inbox").click()
+        page.locator("#list").get_by_role("button", name="Snooze").click()
+        expect(page.get_by_text("Only one page of messages can be snoozed")).to_be_visible()
         expect(page.get_by_text("All 120 messages in Inbox are selected.")).to_be_visible()
         cookies = {cookie["name"]: cookie["value"] for cookie in xenia.context.cookies()}
         with xenia.ignoring("status of 50", "ERR_"):
@@ -146,6 +148,33 @@ class MailListJourney(MailCase):
         page.goto(self.origin(xenia) + "/mail")
         page.get_by_label("Select all").check()
         expect(page.get_by_role("button", name="Select all 120 messages")).to_be_visible()
+
+    def test_another_tab_has_moved_the_message(self) -> None:
+        visitor = self.new_user("twotabs")
+        page = visitor.page
+        self.deliver("twotabs@penncloud", ["One", "Two", "Three", "Four"])
+
+        def archive_one_first(route: Route) -> None:
+            first = (route.request.post_data_json or {})["messages"][:1]
+            answer = route.fetch(
+                post_data={"action": "move", "target": "archive", "messages": first}
+            )
+            self.assertTrue(answer.ok, answer.text())
+            route.continue_()
+
+        page.goto(self.origin(visitor) + "/mail")
+        page.route("**/mail/change", archive_one_first)
+        page.locator(".message-row").first.get_by_role("checkbox").check()
+        page.keyboard.press("#")
+        expect(page.get_by_text("This message has already been moved or deleted.")).to_be_visible()
+        expect(page.get_by_role("button", name="Undo")).to_have_count(0)
+        expect(page.locator(".message-row")).to_have_count(3)
+        page.get_by_label("Select all").check()
+        page.keyboard.press("#")
+        expect(page.get_by_text("2 messages moved to Trash.")).to_be_visible()
+        page.unroute("**/mail/change")
+        page.get_by_role("button", name="Undo").click()
+        expect(page.locator(".message-row")).to_have_count(2)
 
     def test_message_has_a_page_of_its_own_on_a_phone(self) -> None:
         """A message page links to the list. After archiving, the back button shows the list too."""

@@ -13,7 +13,7 @@ A move to another mailbox is not completed by the upkeep, because the user may h
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence, Sized
 from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
@@ -200,9 +200,9 @@ class BulkChanges:
         pace = Pace(self._environment, free_steps=1)
         async for parts, progress in self._steps(change):
             await pace.step()
-            for folder_id, uids, target in parts:
-                await self._apply(change, folder_id, uids, target)
-            change = progress
+            gone = sum([await self._apply(change, *part) for part in parts])
+            is_selection = change.messages and not change.is_undo
+            change = replace(progress, done=progress.done - gone) if is_selection else progress
             if clock.seconds() >= end_s and not change.messages:
                 break
         else:
@@ -249,19 +249,20 @@ class BulkChanges:
 
     async def _apply(
         self, change: BulkChange, folder_id: str, uids: Sequence[int], target: str
-    ) -> None:
+    ) -> int:
+        """Return how many messages could not be moved or deleted, because they have left the folder."""
         operation = UNDO if change.is_undo else change.id
         if change.action == "move" and self._other is None:
-            await self._mailbox.editor.move(
+            found: Sized = await self._mailbox.editor.move(
                 folder_id, uids, target, operation=operation, adapts_flags=True
             )
         elif self._other is not None:
             source = self._folder(change, folder_id)
-            await self._other.exchange.move(
+            found = await self._other.exchange.move(
                 source, uids, self._folder(change, target), operation, adapts_flags=True
             )
         elif change.action == "delete":
-            await self._mailbox.editor.delete(folder_id, uids)
+            found = await self._mailbox.editor.delete(folder_id, uids)
         else:
             flag, is_set = MARKS[change.action]
             changed = frozenset({flag})
@@ -272,6 +273,8 @@ class BulkChanges:
                 return marked(old, flag, is_set=is_set)
 
             await self._mailbox.editor.change_flags(folder_id, uids, new_flags, operation=operation)
+            return 0
+        return len(uids) - len(found)
 
     def _steps(self, change: BulkChange) -> AsyncIterator[_Step]:
         if change.is_undo:
@@ -345,6 +348,11 @@ class BulkChanges:
         if uids:
             parts = [(change.target, moved, source) for source, moved in uids.items()]
             yield parts, replace(_advance(change, parts), next_uid=MAX_UID)
+
+
+def are_all_gone(change: BulkChange) -> bool:
+    """Return whether a complete change has found none of the selected messages to which it applies."""
+    return not (change.done or change.is_undo) and bool(_parts(change, change.messages))
 
 
 def _parts(change: BulkChange, messages: Iterable[tuple[str, int]]) -> list[_Part]:

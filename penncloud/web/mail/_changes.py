@@ -19,6 +19,7 @@ from penncloud.services.mail.bulk_changes import (
     BulkChange,
     BulkChanges,
     OtherMailbox,
+    are_all_gone,
 )
 from penncloud.services.mail.conversations.members import with_threads
 from penncloud.services.mail.mailbox.cells import FLAGGED, MAX_UID, UNDO
@@ -158,6 +159,7 @@ class ChangePages(MailPages):
             request,
             "mail/changed.html",
             change=change,
+            are_gone=are_all_gone(change),
             next=undo if change.is_complete else change,
             target=f"{name} of {other.owner}" if is_other else name,
         )

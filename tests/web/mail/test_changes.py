@@ -49,6 +49,21 @@ class MailChangeTests(MailCase):
         self.assertEqual((await self.complete(**undo))[0], "Action undone.")
         self.assertEqual(await self.rows(), 2)
 
+    async def test_messages_that_are_gone_are_not_counted(self) -> None:
+        for _ in range(2):
+            await self.deliver_only(b"\r\n")
+        await self.complete(action="move", target="archive", messages=[["inbox", 1]])
+        for change in ({"action": "move", "target": "trash"}, {"action": "delete"}):
+            for conversations in (None, 2):
+                notice, _ = await self.complete(
+                    **change, messages=[["inbox", 1]], conversations=conversations
+                )
+                self.assertEqual(notice, "This message has already been moved or deleted.")
+        notice, _ = await self.complete(
+            action="move", target="trash", messages=[["inbox", 1], ["inbox", 2]]
+        )
+        self.assertEqual(notice, "1 message moved to Trash. Undo")
+
     async def test_undo_without_scripts_lets_the_spam_filter_forget(self) -> None:
         await self.deliver_only(b"\r\n")
         await self.bob.post("/mail/inbox/move", {"uid": "1", "to": "junk"})
