@@ -148,7 +148,7 @@ def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Sequence[str
     draft.in_reply_to = "".join(headers.message_ids("in-reply-to", 1))
     draft.references = " ".join(headers.message_ids("references", _MAX_REFERENCES))
     draft.forwarded = "".join(headers.message_ids("x-forwarded-message-id", 1))
-    draft.kind = "reply" if draft.in_reply_to else "new"
+    draft.kind = "reply" if draft.in_reply_to else "forward" if draft.forwarded else "new"
     return draft
 
 

@@ -113,6 +113,7 @@ class OtherFlagsTests(FlagsCase):
         form = self.fields(await self.text("/mail/inbox/2/forward"))
         await self.bob.send("POST", "/mail/save", *multipart(list(form.items()), []))
         self.assertEqual(await self.flags(2), set())
+        self.assertIn(">Forward</h1>", await self.text("/mail/drafts/1"))
         await self.write(self.bob, "/mail/drafts/1", to="alice")
         self.assertEqual(await self.flags(2), {"$Forwarded"})
 
