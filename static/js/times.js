@@ -79,6 +79,11 @@ function showClock(element) {
   element.textContent = inUtc(element.dataset.style === "clock" ? { hour: "numeric", minute: "2-digit" } : ofDay);
 }
 
+/** Show a time of day that is on somebody's own clock, such as <time datetime="14:05">. */
+export function showTimeOfDay(element) {
+  element.textContent = format({ hour: "numeric", minute: "2-digit", timeZone: "UTC" }).format(new Date(`1970-01-01T${element.dateTime}Z`));
+}
+
 /** Show all <time datetime> elements in `root` in local time. */
 export function localizeTimes(root = document) {
   for (const element of root.querySelectorAll("time[datetime]:not(.ec *)")) {

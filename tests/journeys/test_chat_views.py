@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import json
+import re
 
 from playwright.sync_api import expect
 
 from tests.journeys.journey import PASSWORD, Journey
+from tests.journeys.test_calendar_planning import WEEK, CalendarCase
 from tests.journeys.test_chat import choose, message, post, press_on_last, stored
 from tests.web.api.case import basic
 
 
 class ViewsJourney(Journey):
-    def api(self, visitor, path, method="POST", **body):
-        url = f"{self.cluster.url.rstrip('/')}/api/v1/chat/{path}"
+    def api(self, visitor, path, method="POST", part="chat", **body):
+        url = f"{self.cluster.url.rstrip('/')}/api/v1/{part}/{path}"
         headers = {
             "authorization": basic(visitor.name, PASSWORD),
             "content-type": "application/json",
@@ -22,7 +24,7 @@ class ViewsJourney(Journey):
             url, method=method, data=json.dumps(body), headers=headers
         )
         self.assertTrue(response.ok, response.text())
-        return response.json()
+        return response.json() if response.body() else None
 
     def meet(self, first, second):
         """Return two users in a channel with the name of the first, who has written "Plan" there."""
@@ -126,3 +128,30 @@ class ViewsJourney(Journey):
         self.check_page(xena)
         xena.page.locator(".link-preview").first.click()
         expect(message(xena.page, "Salaries")).to_be_focused()
+
+    def test_the_addresses_of_an_event_have_previews_for_readers_of_its_calendar(self):
+        zora, zeno, _ = self.meet("zora-plans", "zeno-reads")
+        page = zora.page
+        CalendarCase.store(self, zora, "Tea", "DTSTART:20370304T100000", "DURATION:PT1H")
+        self.api(zora, "default/shares/zeno-reads", "PUT", "calendars", right="read")
+        zora.context.grant_permissions(["clipboard-read", "clipboard-write"])
+        self.go(zora, WEEK)
+        page.get_by_role("button", name="Tea").click()
+        page.get_by_role("link", name="Copy link").click()
+        expect(page.get_by_text("Link copied")).to_be_visible()
+        copied = page.evaluate("navigator.clipboard.readText()")
+        page.goto(copied)
+        expect(page).to_have_url(copied)
+        for each in (zora, zeno):
+            self.go(each, "/chat/c/zora-plans")
+        post(page, f"See {copied}")
+        expect(zeno.page.locator(".link-preview")).to_contain_text("Tea")
+
+    def test_the_profile_card_has_the_clock_of_the_browser(self):
+        wanda, walt, _ = self.meet("wanda-far", "walt-near")
+        self.api(wanda, "profile", "PATCH", "account", time_zone="Asia/Kolkata")
+        self.go(walt, "/chat/c/wanda-far")
+        message(walt.page, "Plan").locator(".author").click()
+        expect(walt.page.get_by_role("dialog", name="Profile")).to_contain_text(
+            re.compile(r"\d:\d\d\s[AP]M local time \(Kolkata\)")
+        )

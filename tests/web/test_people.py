@@ -57,7 +57,7 @@ class ProfileTests(ApiCase):
         ada, grace = await self.browser("ada"), await self.browser("grace")
         card = (await grace.get("/people/ada/card")).text
         self.assertIn(ESCAPED, card)
-        self.assertRegex(card, r"\d\d:\d\d local time \(Kolkata\)")
+        self.assertRegex(card, r"\d\d:\d\d</time> local time \(Kolkata\)")
         self.assertIn('href="/chat/with/ada"', card)
         self.assertNotIn("local time", (await ada.get("/people/grace/card")).text)
         self.assertIn("Edit profile", (await ada.get("/people/ada/card")).text)

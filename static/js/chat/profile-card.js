@@ -2,6 +2,7 @@
 
 import { request } from "../http.js";
 import { showNotice } from "../notice.js";
+import { showTimeOfDay } from "../times.js";
 import { parse } from "./message-elements.js";
 
 const MARGIN_PX = 8;
@@ -32,6 +33,7 @@ async function open(element) {
   try {
     const profile = parse(await (await request(`/people/${encodeURIComponent(name)}/card`)).text());
     if (label.isConnected) {
+      profile.querySelectorAll("time").forEach(showTimeOfDay);
       label.replaceWith(profile);
       place();
     }
