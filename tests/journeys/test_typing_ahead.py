@@ -62,7 +62,9 @@ class TypingAheadJourney(CalendarCase):
         held = self.hold(page, "**/calendar/new?*")
         keys.type("cDentist\n")
         with visitor.ignoring("ERR_FAILED"):
-            wait_for(page, lambda: held, "the request")[0].abort()
+            first = wait_for(page, lambda: held, "the request")[0]
+            page.route("**/calendar/new?*", lambda route: route.abort())  # The page repeats it.
+            first.abort()
             expect(page.locator("#panel .problem")).to_contain_text("try again")
         self.release(page, "**/calendar/new?*", [])
         keys.press("Enter")
