@@ -150,11 +150,19 @@ class AdminJourney(Journey):
         expect(row.get_by_text("Disabled", exact=True)).to_be_visible()
         expect(row).not_to_contain_text("Offline")
         visitor = self.new_visitor("guest")
-        for _ in range(4):
-            visitor.context.clear_cookies()
-            visitor.page.goto(self.cluster.url)
-            cookies = {one["name"]: one["value"] for one in visitor.context.cookies()}
-            self.assertEqual(cookies["penncloud_frontend"], "http-1")
+
+        def frontends() -> set[str]:
+            given = set()
+            for _ in range(4):
+                visitor.context.clear_cookies()
+                visitor.page.goto(self.cluster.url)
+                cookies = {one["name"]: one["value"] for one in visitor.context.cookies()}
+                given.add(cookies["penncloud_frontend"])
+            return given
+
+        # The load balancer can learn of the change later than the console.
+        wait_until(lambda: frontends() == {"http-1"}, "http-2 still gets visitors", PATIENCE_S)
+        self.assertEqual(frontends(), {"http-1"})
         page.get_by_role("link", name="Enable http-2").click()
         page.get_by_role("button", name="Enable http-2").click()
         expect(row.get_by_text("Disabled", exact=True)).to_be_hidden()
