@@ -419,6 +419,9 @@ class CoordinatorGroup:
             voters |= changed
         elif change.action == "demote":
             learners |= changed
+        if voters < members.voters and not _have_majority(self._raft, voters):
+            self._retry_at = self._clock.seconds() + RETRY_S
+            return
         await self._raft.change_membership(Membership(voters, learners))
         self.log.info(
             "following the machines: {action} {id}", action=change.action, id=change.member
@@ -431,3 +434,12 @@ class CoordinatorGroup:
             if record.node.role == "coordinator" and record.node.id not in members.everyone:
                 command = ForgetCoordinator(self._environment.now(), record.node.id)
                 await self._raft.propose_locally(command)
+
+
+def _have_majority(raft: RaftDriver, voters: frozenset[str]) -> bool:
+    """Return whether most of these voters have answered this leader.
+
+    A new leader's view of who is live can be outdated, and a group without a majority cannot undo a change.
+    """
+    assert raft.node is not None
+    return 2 * sum(one == raft.id or raft.node.caught_up(one) for one in voters) > len(voters)
