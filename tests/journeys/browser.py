@@ -195,6 +195,14 @@ def wait_for(page: Page, condition: Callable[[], _T | None], what: str) -> _T:
     raise AssertionError(f"waited in vain for {what}")
 
 
+def intercept(page: Page, pattern: Any, handler: Any, **options: Any) -> None:
+    """Call `page.route`, and wait until it applies. A loaded page can send requests past a new route."""
+    page.route(pattern, handler, **options)
+    page.route("**/healthz?probe", lambda route: route.fulfill(status=204))
+    is_routed = "fetch('/healthz?probe').then((answer) => answer.status === 204)"
+    wait_for(page, lambda: page.evaluate(is_routed), "the route")
+
+
 def describe(value: object) -> str:
     """Format a value for an error message."""
     return json.dumps(value, indent=1, default=str)

@@ -6,7 +6,7 @@ import re
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import PHONE, wait_for
+from tests.journeys.browser import PHONE, intercept, wait_for
 from tests.journeys.journey import Journey
 
 WEEK = "/calendar?view=week&date=2037-03-04"
@@ -40,7 +40,7 @@ class CalendarCase(Journey):
     def hold(self, page, pattern):
         """Keep requests from the server. Return the list that gets their routes."""
         held = []
-        page.route(pattern, lambda route, _request: held.append(route))
+        intercept(page, pattern, lambda route, _request: held.append(route))
         return held
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import intercept
 from tests.journeys.journey import PASSWORD, Journey
 from tests.journeys.test_chat import POST_MANY, choose, field, message, post, press_on_last, texts
 from tests.web.api.case import basic
@@ -22,7 +23,7 @@ class Held:
     def __init__(self, page, pattern):
         self._routes = []
         self._is_holding = True
-        page.route(re.compile(pattern), self._hold)
+        intercept(page, re.compile(pattern), self._hold)
 
     def _hold(self, route):
         if self._is_holding:
@@ -149,7 +150,7 @@ class ChatNavigationJourney(Journey):
         file = {"name": "late.txt", "mimeType": "text/plain", "buffer": b"late"}
         page.locator(".composer input[type=file]").set_input_files(file)
         with visitor.ignoring("503"):
-            page.route("**/chat/c/lost-b", lambda route: route.fulfill(status=503))
+            intercept(page, "**/chat/c/lost-b", lambda route: route.fulfill(status=503))
             listed(page, "lost-b").click()
             keys.type("kept")
             retry = page.get_by_role("link", name="Try again")

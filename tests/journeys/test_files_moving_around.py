@@ -7,7 +7,7 @@ from pathlib import Path
 
 from playwright.sync_api import Locator, Page, Route, expect
 
-from tests.journeys.browser import PHONE, Visitor
+from tests.journeys.browser import PHONE, Visitor, intercept
 from tests.journeys.journey import Journey
 
 # A path with a slash at its end is a folder.
@@ -71,7 +71,7 @@ class MovingAroundJourney(Journey):
         def hold(route: Route) -> None:
             held.append(route)
 
-        page.route("**/file/list?*", hold)
+        intercept(page, "**/file/list?*", hold)
         page.keyboard.press("Enter")
         page.keyboard.press("Delete")
         expect(page.get_by_role("heading", name="24")).to_be_visible()

@@ -6,7 +6,7 @@ import re
 
 from playwright.sync_api import Page, Route, expect
 
-from tests.journeys.browser import PHONE
+from tests.journeys.browser import PHONE, intercept
 from tests.journeys.mail_case import MailCase
 
 
@@ -163,7 +163,7 @@ class MailListJourney(MailCase):
             route.continue_()
 
         page.goto(self.origin(visitor) + "/mail")
-        page.route("**/mail/change", archive_one_first)
+        intercept(page, "**/mail/change", archive_one_first)
         page.locator(".message-row").first.get_by_role("checkbox").check()
         page.keyboard.press("#")
         expect(page.get_by_text("This message has already been moved or deleted.")).to_be_visible()

@@ -7,7 +7,7 @@ import smtplib
 
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE, Visitor, wait_for
+from tests.journeys.browser import PHONE, Visitor, intercept, wait_for
 from tests.journeys.mail_case import MailCase
 from tests.journeys.test_chat_navigation import Held
 
@@ -74,7 +74,7 @@ class MailNavigationJourney(MailCase):
         self.expect_rows(page, "A")
         page.go_back()
         held = []
-        page.route("**/mail/change", lambda route: held.append(route))  # noqa: PLW0108
+        intercept(page, "**/mail/change", lambda route: held.append(route))  # noqa: PLW0108
         self.line(page, "B").locator("xpath=ancestor::a").focus()
         page.keyboard.press("e")
         self.expect_rows(page, "C")
@@ -88,7 +88,7 @@ class MailNavigationJourney(MailCase):
 
     def test_reading_does_not_keep_the_user_on_the_page(self) -> None:
         page = self.start("glancing", ["A"]).page
-        page.route("**/mail/inbox/mark", lambda _: None)
+        intercept(page, "**/mail/inbox/mark", lambda _: None)
         with page.expect_request("**/mail/inbox/mark"):
             self.line(page, "A").click()
         self.open_folder(page, "Settings")
@@ -166,7 +166,7 @@ class MailNavigationJourney(MailCase):
         self.line(page, "A").click()
         self.expect_open(page, "A")
         # The page stays after the status 204, as it does until a slow response comes.
-        page.route("**/mail/compose", lambda route: route.fulfill(status=204), times=1)
+        intercept(page, "**/mail/compose", lambda route: route.fulfill(status=204), times=1)
         with page.expect_response("**/mail/compose"):
             page.keyboard.press("c")
         page.keyboard.type("eve")
