@@ -37,7 +37,7 @@ class LeavingJourney(MailCase):
         self.assertNotIn("99", page.url.partition("/mail")[2])
 
     def test_the_login_page_is_not_taken_for_a_chosen_page(self):
-        """With plain HTTP, the server takes a script's request for a page. The mode has the same effect."""
+        """Over plain HTTP, and with this `mode`, the server redirects a script to the login page."""
         page = self.new_user("ended.session", at_home=True).page
         with page.expect_navigation():
             page.evaluate(

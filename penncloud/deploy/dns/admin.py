@@ -309,7 +309,7 @@ def _consent(survey: Survey, state: DnsState, ids: Sequence[str]) -> Callable[[D
 def _check_mail_arrives(
     survey: Survey, state: DnsState, chosen: Collection[str], given: Mapping[str, Owned]
 ) -> None:
-    """Raise ConfigurationError if a foreign MX would give way to one that leads to another server."""
+    """Raise ConfigurationError if the cloud's MX would replace a foreign one and not lead to the cloud."""
     addresses = {key: each for key, each in given.items() if each.kind == "A"}
     for entry in survey.plan(structs.replace(state, owned=state.owned | addresses)).entries:
         if entry.id in chosen and entry.id.startswith("MX:") and entry.foreign and entry.reason:

@@ -1,4 +1,4 @@
-"""What a message leads to outside the mailbox: leaving its mailing list, and making an event of it."""
+"""Unsubscribes from the mailing list of a message, and makes an event from a message."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from penncloud.services.chat.access import Access, find_messages
 from penncloud.services.chat.model import Channel, Message
 from penncloud.store.table import Table
 
-# A further thread replaces the one that was read longest ago.
+# If the list is full, the least recently read thread is dropped.
 MAX_THREADS: Final = 200
 THREADS_PER_PAGE: Final = 20
 # The unread replies of a thread are counted up to this number.

@@ -43,7 +43,7 @@ class CannotSnooze(PennCloudError):
 
 @frozen
 class Snoozed:
-    """`undo` moves the messages back. There is none if some were snoozed before."""
+    """`undo` moves the messages back. It is None if some were already snoozed."""
 
     count: int
     undo: BulkChange | None
