@@ -128,11 +128,15 @@ class ThreeMachinesTests(SynchronousTestCase):
     def check_certificates(self):
         context = ssl.create_default_context(cadata=self.pebble.root())
 
+        # Each server looks for a new certificate at its own times.
+        served = [(443, name) for name in (HOST, f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}")]
+        served += (465, HOST), (993, HOST)
+
         def are_trusted():
             with contextlib.suppress(ssl.SSLCertVerificationError):
                 for address in self.addresses:
-                    for name in (HOST, f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}"):
-                        with socket.create_connection((address, 443), PATIENCE_S) as client:
+                    for port, name in served:
+                        with socket.create_connection((address, port), PATIENCE_S) as client:
                             context.wrap_socket(client, server_hostname=name).close()
                 return True
             return False
