@@ -6,6 +6,8 @@ All metadata is in pyproject.toml. npm is needed only when the libraries are mis
 from __future__ import annotations
 
 import hashlib
+import json
+import re
 import shutil
 import subprocess
 import tempfile
@@ -63,11 +65,49 @@ FILES = {
     for name, source in {"LICENSE.txt": "LICENSE", **files}.items()
 }
 
+# The editor's libraries import each other by the names of their packages, so they are joined into one module.
+EDITOR_MODULE = """
+export * from "@codemirror/commands";
+export * from "@codemirror/lang-markdown";
+export * from "@codemirror/language";
+export {diff} from "@codemirror/merge";
+export * from "@codemirror/search";
+export * from "@codemirror/state";
+export * from "@codemirror/view";
+export * from "@lezer/highlight";
+export * as Y from "yjs";
+"""
+EDITOR_FILES = ("editor/libraries.mjs", "editor/LICENSE.txt")
+ALL_FILES = (*FILES, *EDITOR_FILES)
+
 
 def stamp() -> str:
     """Return a hash of everything that decides the contents of static/vendor/, and a line for each file."""
     inputs = b"".join((ROOT / name).read_bytes() for name in ("package-lock.json", "setup.py"))
-    return "\n".join([hashlib.sha256(inputs).hexdigest(), *FILES, ""])
+    return "\n".join([hashlib.sha256(inputs).hexdigest(), *ALL_FILES, ""])
+
+
+def join_editor(directory: Path) -> None:
+    """Write the editor's module, and the licences of all packages that are in it."""
+    module, licences = (VENDOR / name for name in EDITOR_FILES)
+    (directory / "editor.js").write_text(EDITOR_MODULE)
+    esbuild = ["node", "node_modules/esbuild-wasm/bin/esbuild", "--log-level=error"]
+    options = ["--bundle", "--minify", "--format=esm", "--metafile=inputs.json", "--outfile=out.js"]
+    done = subprocess.run(
+        [*esbuild, "editor.js", *options],
+        cwd=directory,
+        input=b"",
+        capture_output=True,
+        check=False,
+    )
+    if done.returncode:
+        raise SystemExit(f"esbuild could not join the editor's libraries: {done.stderr.decode()}")
+    module.parent.mkdir()
+    shutil.copyfile(directory / "out.js", module)
+    inputs = "\n".join(json.loads((directory / "inputs.json").read_bytes())["inputs"])
+    packages = sorted(set(re.findall(r"node_modules/((?:@[^/]+/)?[^/]+)", inputs)))
+    texts = ((x, (directory / "node_modules" / x / "LICENSE").read_bytes()) for x in packages)
+    licences.write_bytes(b"\n".join(b"%b\n\n%b" % (name.encode(), text) for name, text in texts))
 
 
 def install_libraries(npm: str) -> None:
@@ -85,10 +125,15 @@ def install_libraries(npm: str) -> None:
         for name, source in FILES.items():
             (VENDOR / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(Path(directory, "node_modules", source), VENDOR / name)
+        join_editor(Path(directory))
     STAMP.write_text(stamp())
 
 
-if STAMP.exists() and STAMP.read_text() == stamp() and all((VENDOR / x).exists() for x in FILES):
+if (
+    STAMP.exists()
+    and STAMP.read_text() == stamp()
+    and all((VENDOR / x).exists() for x in ALL_FILES)
+):
     setup()
 elif found := shutil.which("npm"):
     install_libraries(found)

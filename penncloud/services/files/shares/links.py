@@ -52,6 +52,7 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
 
     `can_upload`: visitors can add files to the folder, but neither see nor change its contents.
     `can_add`: they see the folder, and can add files to it. Version 0.4 only lets them see it.
+    `can_edit`: they can change text files in the editor. Version 0.4 only lets them see these.
     """
 
     entry_id: str
@@ -66,6 +67,7 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
     hides_download: bool = False
     note: str = ""  # for visitors
     label: str = ""  # for the owner
+    can_edit: bool = False
 
     @property
     def accepts_files(self) -> bool:
@@ -92,6 +94,7 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
             or (old.can_upload and not self.can_upload)
             or (old.hides_download and not self.hides_download)
             or (self.can_add and not old.can_add)
+            or (self.can_edit and not old.can_edit)
             or (self.expires or math.inf) > (old.expires or math.inf)
         )
 
