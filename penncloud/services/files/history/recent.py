@@ -1,13 +1,20 @@
-"""The latest uploads of an owner, and deleting the old records of the logs."""
+"""The latest uploads of an owner, and deleting the old records of the logs.
+
+The editor saves a file every few seconds. A record is *superseded* if its author has saved the same file
+again soon afterwards. Lists skip such records, and the cleanup deletes them before any others. Followers
+lose nothing by that, because the later record has the same id, folder and name.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from typing import Any
+import math
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any, Final
 
 from attrs import frozen
 
-from penncloud.services.base.records import Columns, Records, Row
+from penncloud.platform.long_work import chunks
+from penncloud.services.base.records import Columns, ReadOnlyRow, Record, Row, Span
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.tree.changes import CHANGES, KEPT_RECORDS, RECENT, UploadedFile
 from penncloud.services.files.tree.entries import Entry, Folder
@@ -15,6 +22,14 @@ from penncloud.services.files.tree.following import Positions
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
+
+# A longer pause between two saves begins a new stretch of work.
+_PAUSE_S: Final = 600.0
+# Limits for the pages of `KEPT_RECORDS` that a list and a cleanup read.
+_LISTED_PAGES: Final = 10
+_CLEANED_PAGES: Final = 100
+
+_Records = list[Record[int, UploadedFile]]
 
 
 @frozen
@@ -38,10 +53,10 @@ async def recent_uploads(
     def is_included(folder: Folder, entry_id: str) -> bool:
         return not shared or entry_id in shared or any(map(folder.is_within, shared))
 
-    async def find(page: Records[int, UploadedFile]) -> list[RecentUpload]:
+    async def find(records: Iterable[Record[int, UploadedFile]]) -> list[RecentUpload]:
         uploads: dict[str, UploadedFile] = {}
-        for newest in page.values():
-            for upload in newest.with_earlier:
+        for newest in records:
+            for upload in newest.value.with_earlier:
                 uploads.setdefault(upload.record.id, upload)
         # Finder saves one of its files with each of the user's.
         uploads = {k: each for k, each in uploads.items() if not is_finder_name(each.record.name)}
@@ -67,12 +82,53 @@ async def recent_uploads(
     page = await tree.row.page(RECENT, 3 * limit, reverse=True)
     found = await find(page)
     if page.more and len(found) < limit:
-        return await find(await tree.row.page(RECENT, KEPT_RECORDS, reverse=True))
+        return await find(await latest_saves(tree))
     return found
 
 
+async def latest_saves(tree: Tree[Read]) -> _Records:
+    """Return up to `KEPT_RECORDS` records of saved files that are not superseded, newest first."""
+    # Half of them are enough, so that a few repeated saves cost no second request.
+    current, _ = await _read_saves(tree.row, KEPT_RECORDS // 2, _LISTED_PAGES)
+    return current[:KEPT_RECORDS]
+
+
+async def _read_saves(row: ReadOnlyRow, wanted: int, max_pages: int) -> tuple[_Records, _Records]:
+    """Read backwards until `wanted` records are not superseded. Return these, and the superseded ones."""
+    current: _Records = []
+    superseded: _Records = []
+    next_saves: dict[object, float] = {}
+
+    def is_superseded(upload: UploadedFile) -> bool:
+        file = upload.record
+        key = file.id, upload.folder, file.name, file.author
+        pause_s = next_saves.get(key, math.inf) - upload.stored
+        next_saves[key] = upload.stored
+        return pause_s <= _PAUSE_S and not _is_creation(file)
+
+    span: Span[int, UploadedFile] = RECENT
+    for _ in range(max_pages):
+        page = await row.page(span, KEPT_RECORDS, reverse=True)
+        for record in page:
+            verdicts = [is_superseded(each) for each in record.value.with_earlier]
+            (superseded if all(verdicts) else current).append(record)
+        if not page.more or len(current) >= wanted:
+            break
+        span = RECENT.before(page[-1].key)
+    return current, superseded
+
+
+def _is_creation(file: Entry) -> bool:
+    """Return whether the record of a save has the first content of its file."""
+    return not file.has_versions and (file.created or 0) >= (file.uploaded or 0)
+
+
 async def trim_logs(tree: Tree[Edit], followers: Sequence[Positions]) -> None:
-    """Delete the old records that all followers have read."""
+    """Delete superseded records, and the old ones that all followers have read."""
+    current, superseded = await _read_saves(tree.row, KEPT_RECORDS, _CLEANED_PAGES)
+    # `KEPT_RECORDS` have to stay: `changed_names` concludes from fewer that none is missing.
+    for some in chunks(superseded[max(KEPT_RECORDS - len(current), 0) :], KEPT_RECORDS):
+        await tree.writable_row().mutate([each.delete() for each in some])
     await _trim(tree.writable_row(), RECENT, [each.uploads for each in followers])
     await _trim(tree.writable_row(), CHANGES, [each.changes for each in followers])
 

@@ -15,6 +15,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
+from penncloud.services.files.history.recent import latest_saves
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.shares import Shares
@@ -22,7 +23,6 @@ from penncloud.services.files.tree.cells import MAX_READ_DEPTH
 from penncloud.services.files.tree.changes import (
     CHANGES,
     KEPT_RECORDS,
-    RECENT,
     Action,
     Change,
     UploadedFile,
@@ -82,10 +82,12 @@ async def read_activity(trees: Trees, user: str, folder_id: str) -> list[Activit
 async def _read_changes(tree: Tree[Read]) -> tuple[list[Change], float]:
     """Return the recorded changes of an owner, newest first, and the time since which no move is missing."""
     saves, others = await both(
-        tree.row.page(RECENT, KEPT_RECORDS, reverse=True),
+        latest_saves(tree),
         tree.row.page(CHANGES, KEPT_RECORDS, reverse=True),
     )
-    found = [(save.version, _saved(each)) for save in saves for each in save.value.with_earlier]
+    uploads = [(save.version, each) for save in saves for each in save.value.with_earlier]
+    oldest = {each.record.id: each for _, each in uploads}
+    found = [(version, _saved(x, is_oldest=x is oldest[x.record.id])) for version, x in uploads]
     found += [(other.version, each) for other in others for each in other.value]
     complete_since = found[-1][1].time if others.more or len(others) == KEPT_RECORDS else 0.0
     found.sort(key=lambda each: (each[1].time, each[0]), reverse=True)
@@ -117,9 +119,10 @@ def _while_inside(
             parents[change.entry_id] = change.old_folder
 
 
-def _saved(upload: UploadedFile) -> Change:
+def _saved(upload: UploadedFile, *, is_oldest: bool) -> Change:
     file = msgspec.structs.replace(upload.record, folder=upload.folder)
-    return Change.of("changed" if file.has_versions else "added", file, file.author, upload.stored)
+    is_new = is_oldest and not file.has_versions
+    return Change.of("added" if is_new else "changed", file, file.author, upload.stored)
 
 
 def _depth(folder: Folder, ancestor_id: str) -> int:
