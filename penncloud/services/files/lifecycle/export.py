@@ -52,6 +52,7 @@ async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
             "can_upload": link.can_upload,
             **_chosen(
                 can_add=link.can_add,
+                can_edit=link.can_edit,
                 hide_download=link.hides_download,
                 note=link.note,
                 label=link.label,
