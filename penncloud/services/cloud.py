@@ -82,6 +82,7 @@ class Cloud(Common):
         for declaration in FEATURES:
             self.features.append(declaration(self))
         self.files = self.feature(FilesFeature).files
+        self.documents = self.feature(FilesFeature).documents
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature)
         self.calendars = self.feature(CalendarsFeature).calendars

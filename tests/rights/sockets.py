@@ -1,4 +1,4 @@
-"""The client of `notify_push`, for servers without sockets."""
+"""Clients of WebSockets, for servers without sockets."""
 
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import Ping, Request, TextMessage
@@ -6,12 +6,11 @@ from wsproto.events import Ping, Request, TextMessage
 from tests.rights.servers import Connection
 
 
-class PushClient(Connection):
-    def __init__(self, servers, *credentials):
-        super().__init__(servers, servers.web)
+class SocketClient(Connection):
+    def __init__(self, servers, target, headers=(), site=None):
+        super().__init__(servers, site or servers.web)
         self._websocket, self._texts = WSConnection(ConnectionType.CLIENT), []
-        self.send(Request("localhost", "/push/ws"))
-        self.send(*map(TextMessage, credentials))
+        self.send(Request("localhost", target, extra_headers=list(headers)))
 
     @property
     def is_closed(self):
@@ -34,3 +33,9 @@ class PushClient(Connection):
             self.send()
         texts, self._texts = self._texts, []
         return texts
+
+
+class PushClient(SocketClient):
+    def __init__(self, servers, *credentials):
+        super().__init__(servers, "/push/ws")
+        self.send(*map(TextMessage, credentials))

@@ -19,6 +19,9 @@ from penncloud.services.files import word_search
 from penncloud.services.files.access_requests import REQUEST_LIMIT, AccessRequests
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
+from penncloud.services.files.documents.rooms import Rooms
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
+from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
@@ -53,6 +56,7 @@ class FilesFeature(Feature):
         POINTER_ROWS,
         LINK_INDEX,
         BLOB_PREVIEWS,
+        DOCUMENT_ROWS,
     )
     usage_label = "files with versions and trash"
     grant_rows = FILE_ROWS
@@ -66,6 +70,8 @@ class FilesFeature(Feature):
         self._common = common
         self._trees = Trees.create(common)
         self.files = Files(self._trees)
+        self.documents = Documents(self._trees)
+        self.rooms = Rooms(self.documents)
         # Not that of the pages, so that thumbnails never wait for the index.
         self._renderer = Renderer(common.environment.reactor)
 
@@ -76,6 +82,7 @@ class FilesFeature(Feature):
         return {
             CLEANUP: self._clean_up,
             INDEXING: self._index,
+            SAVING: self.documents.look_after,
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:

@@ -1,4 +1,4 @@
-"""Twisted's WebSocket (RFC 6455) for short texts, with limits for clients that are not trusted.
+"""Twisted's WebSocket (RFC 6455) for texts, with limits for clients that are not trusted.
 
 Twisted buffers a message of any length, and answers any number of pings. So a `TextSocket` stands between
 the HTTP channel and Twisted's protocol, and uses private names of the latter.
@@ -39,6 +39,7 @@ _UPGRADE: Final = {"upgrade": "websocket", "sec-websocket-version": "13"}
 class TextSocket:
     """Base class of the server's end of a connection. It is a `WebSocketProtocol` of Twisted."""
 
+    max_message_bytes = max_received_bytes = MAX_RECEIVED_BYTES
     _websocket: WebSocketTransport
 
     def __init__(self, environment: Environment) -> None:
@@ -56,10 +57,14 @@ class TextSocket:
     def closed(self) -> None:
         """Called once when either side closes the socket."""
 
+    def overflowed(self) -> None:
+        """Called when the client has exceeded a limit. It has to end the connection."""
+        self._channel.transport.abortConnection()
+
     def accept(self, request: WebRequest) -> None:
         """Take over the connection of a request, whose route then returns None. Raises WebError."""
         headers = _handshake_headers(request)
-        self._channel = _LimitedChannel(request.channel)
+        self._channel = _LimitedChannel(request.channel, self)
         checked: Any = SimpleNamespace(requestHeaders=headers, path=b"/", channel=self._channel)
         WebSocketResource(self).render_GET(checked)
 
@@ -124,10 +129,12 @@ class _LimitedChannel(Protocol):
 
     transport: Any
 
-    def __init__(self, channel: ClientChannel) -> None:
+    def __init__(self, channel: ClientChannel, socket: TextSocket) -> None:
         self.transport = channel.transport
         self.received_bytes = 0
         self._channel = channel
+        self._socket = socket
+        self._has_overflowed = False
 
     def _protocolUpgradeForWebsockets(self, protocol: Any) -> None:
         self._protocol = protocol
@@ -139,8 +146,10 @@ class _LimitedChannel(Protocol):
     def dataReceived(self, data: bytes) -> None:
         self.received_bytes += len(data)
         buffered = len(self._protocol._textBuffer.data) + len(self._protocol._bytesBuffer.data)
-        if max(self.received_bytes, buffered + len(data)) > MAX_RECEIVED_BYTES:
-            self.transport.abortConnection()
+        self._has_overflowed |= self.received_bytes > self._socket.max_received_bytes
+        self._has_overflowed |= buffered + len(data) > self._socket.max_message_bytes
+        if self._has_overflowed:
+            self._socket.overflowed()
             return
         with suppress(LocalProtocolError):  # Twisted also answers frames that follow a close.
             self._protocol.dataReceived(data)

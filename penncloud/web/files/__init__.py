@@ -7,7 +7,8 @@
 - `_picker.py`: the dialog in which other pages let the user choose files
 - `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
-- `_notes.py`: the editor for text files, and their endpoints in the JSON API
+- `documents`: the editor in which people write together
+- `_notes.py`: the plain editor for text files, and their endpoints in the JSON API
 - `_live.py`: live updates of shared folders
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
@@ -40,8 +41,9 @@ from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, 
 from penncloud.web.files._folders import FolderPages
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
+from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._picker import FilePicker
-from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
+from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._requests import RequestPages
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shared_by_me import SharedByMe
@@ -52,9 +54,10 @@ from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
 from penncloud.web.files._uploads import Uploads, aborted_on_error
 from penncloud.web.files._zip import ZipDownloads
+from penncloud.web.files.documents import mount_documents
 
 __all__ = [
-    "MAX_TEXT_BYTES",
+    "ViewedContent",
     "aborted_on_error",
     "describe",
     "has_thumbnail",
@@ -76,6 +79,7 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     teams_api.mount(app, context)
     mount_notes(app, context)
+    mount_documents(app, context)
     _mount_pages(app, context)
     _mount_addresses(app, context)
 

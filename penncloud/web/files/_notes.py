@@ -1,8 +1,12 @@
-"""The editor for text files, and their endpoints in the JSON API."""
+"""Opening text files in an editor, and their endpoints in the JSON API.
+
+The plain editor has a button to save. It is for networks that block the WebSocket of `documents`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
+from contextlib import suppress
 from typing import Annotated, Final
 from urllib.parse import urlencode
 
@@ -11,12 +15,14 @@ from msgspec import Meta
 
 from penncloud.platform.sizes import size_text
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
+from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Notes, Outcome
 from penncloud.services.files.tree.entries import (
     BadName,
     Denied,
     FilesError,
+    Folder,
     NoSuchEntry,
     ReadOnly,
     clean_name,
@@ -24,12 +30,13 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.api import Call, Endpoints
-from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Refusal
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, url_of, with_error_responses
+from penncloud.web.files.documents import user_editor
 
 api = Endpoints("files")
 
@@ -68,8 +75,23 @@ class Editor(FilePages):
 
     async def page(self, request: WebRequest) -> bytes:
         home = self._home(request)
-        folder = await home.folder(request.query.text("folder"))
-        name = clean_name(request.query.text("name"))
+        if address := parse_address(request.query.text("id", "")):
+            found = await if_exists(home.find_address(address))
+            if found is None:
+                return see_other(request, address.url)  # There, the user can ask for access.
+            folder, name = found[0], found[1].name
+        else:
+            folder = await home.folder(request.query.text("folder"))
+            name = clean_name(request.query.text("name"))
+        if not request.query.text("plain", "") and (file := await home.find(folder.id, name)):
+            # The plain editor tells why a file cannot be edited. It also takes files that have no node yet.
+            with suppress(NotEditable, NoSuchEntry):
+                return await user_editor(self._context, request, (await home.addresses([file]))[0])
+        return await self._plain_page(request, home, folder, name)
+
+    async def _plain_page(
+        self, request: WebRequest, home: Home, folder: Folder, name: str
+    ) -> bytes:
         # The browser may still have unsaved text of a file that somebody has deleted.
         note = await if_exists(self._notes(request, home).open(folder.id, name))
         return self._context.page(

@@ -1,4 +1,4 @@
-// The editor for text files (web/files/templates/editor.html).
+// The plain editor for text files (web/files/templates/editor.html).
 //
 // Unsaved text stays in the tab, with the ETag of the content from which it was made. So a reload loses nothing, and
 // does not hide that somebody else has saved meanwhile.
@@ -106,7 +106,7 @@ function continueWith({ outcome, name, etag, edit: url, original }) {
   find("restored").hidden = true;
   find("name").textContent = name;
   document.title = `${name} · PennCloud`;
-  history.replaceState(null, "", url);
+  history.replaceState(null, "", `${url}&plain=1`);
   if (outcome === "conflict") {
     find("conflict").querySelector("a").href = original;
     find("conflict").hidden = false;

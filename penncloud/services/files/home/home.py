@@ -38,7 +38,6 @@ from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import find_aside
 from penncloud.services.files.tree.entries import (
     ROOT,
-    AlreadyStored,
     Destination,
     Entry,
     FileVersion,
@@ -56,7 +55,7 @@ from penncloud.services.files.tree.paths import Needs
 from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.space import Space
-from penncloud.services.files.writing.uploads import Upload, Uploads, find_uploaded
+from penncloud.services.files.writing.uploads import Upload, Uploads, find_uploaded, upload_whole
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import Usage
@@ -245,7 +244,13 @@ class Home:
     async def find_address(self, address: Address) -> tuple[Folder, Entry]:
         """Return the file or folder with a lasting address, and its folder. Raises NoSuchEntry."""
         ids = [address.entry_id]
-        for found in await find_readable(self._places, self._trees.tree(address.owner), ids):
+        tree = self._trees.tree(address.owner)
+        readable = await find_readable(self._places, tree, ids)
+        if not any(entry.can_change for _, entry in readable):
+            shares = self._trees.shares(address.owner)
+            if await shares.mount_for_audience(address.entry_id, self._user):
+                readable = await find_readable(self._places, tree, ids)
+        for found in readable:
             return found
         # The heir of a deleted owner has the files with the same ids. Finding them reads each sharer's tree.
         table = self._trees.table
@@ -420,18 +425,7 @@ class Home:
             except NameTaken as error:
                 if not error.entry.owner:
                     raise
-        try:
-            upload = await self.upload(
-                folder_id, name, size_bytes=len(content), is_at_hand=True, **options
-            )
-        except AlreadyStored as error:
-            return error.entry
-        try:
-            await upload.write(content)
-            return await upload.finish()
-        except BaseException:
-            await upload.abort()
-            raise
+        return await upload_whole(partial(self.upload, folder_id, name, **options), content)
 
     def unread_creation(
         self, path: tuple[str, ...], content: bytes

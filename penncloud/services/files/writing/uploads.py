@@ -9,12 +9,19 @@ see `create_unread`.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 from attrs import define, evolve, frozen
 
-from penncloud.services.base.blobs import BlobRef, BlobWriter, InlineBlob, UploadExpired
+from penncloud.services.base.blobs import (
+    INLINE_BYTES,
+    BlobRef,
+    BlobWriter,
+    InlineBlob,
+    UploadExpired,
+)
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import DAY_AND_ID, IdempotencyMarks, find_mark
 from penncloud.services.base.locks import LOCK_LIST
@@ -41,6 +48,7 @@ from penncloud.services.files.tree.entries import (
     FilesError,
     Folder,
     NameTaken,
+    NoSuchEntry,
     clean_name,
 )
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
@@ -90,6 +98,8 @@ class NewFile:
     started: float | None = None  # when the upload began; None: now
     counted_bytes: int = 0  # of the content, which count towards the quota already
     operations: Sequence[SubOperation] = ()  # further ones for the mutation that creates the file
+    must_replace: bool = False  # raise NoSuchEntry if the name is free
+    keeps_version: bool = True  # of the replaced content
 
 
 # Has the arguments of `Uploads.store`.
@@ -151,6 +161,12 @@ class Uploads:
         file = NewFile(folder_id, clean_name(name), **options)
         blob = self._tree.blobs.create_inline(self._tree.writable_row(), content)
         return await self.store(file, upload_id, blob.ref, blob)
+
+    async def write_file(self, folder_id: str, name: str, content: bytes, **options: Any) -> Entry:
+        """Like `create_file`, for a content of any size."""
+        if len(content) <= INLINE_BYTES:
+            return await self.create_file(folder_id, name, content, **options)
+        return await upload_whole(partial(self.start, folder_id, name, **options), content)
 
     async def create_unread(
         self, hint: UploadHint, name: str, content: bytes, **options: Any
@@ -245,7 +261,7 @@ class Uploads:
         operations: list[SubOperation] = []
         sizes = [(folder, content.size - replaced_bytes)]
         if replaced is not None:
-            keeps_version = replaced.size > 0 and usage.free >= added_bytes
+            keeps_version = file.keeps_version and replaced.size > 0 and usage.free >= added_bytes
             operations = await retire_content(tree, replaced, keeps_version)
             entry = msgspec.structs.replace(
                 entry, has_versions=replaced.has_versions or keeps_version
@@ -353,6 +369,8 @@ class Uploads:
     async def _choose_name(self, file: NewFile, existing: Entry | None) -> tuple[str, Entry | None]:
         """Return the name for a new file, and the file that it replaces. Raises NameTaken, Changed."""
         if existing is None:
+            if file.must_replace:
+                raise NoSuchEntry(f"“{file.name}” does not exist")
             return file.name, None
         if file.keep_both:
             return await self._tree.free_name(file.folder_id, file.name), None
@@ -431,6 +449,20 @@ class Upload:
     async def abort(self) -> None:
         """Delete the uploaded data, unless the file has become visible. Never fails."""
         await self.writer.abort()
+
+
+async def upload_whole(start: Callable[..., Awaitable[Upload]], content: bytes) -> Entry:
+    """Store a content that is in memory. `start` takes options of `Uploads.start`."""
+    try:
+        upload = await start(size_bytes=len(content), is_at_hand=True)
+    except AlreadyStored as error:
+        return error.entry
+    try:
+        await upload.write(content)
+        return await upload.finish()
+    except BaseException:
+        await upload.abort()
+        raise
 
 
 async def find_uploaded(tree: Tree[Read], upload_id: str) -> Entry | None:

@@ -1,0 +1,12 @@
+"""Text files that several people edit at once. Enter at `service.Documents`.
+
+A document is a snapshot of a Yjs text, which equals the file, and a log of the changes since then. Any
+process can append to the log and write the file. See docs/decisions/documents.md.
+
+- `updates`, `shared_text`, `differences`: checking and applying Yjs updates, and comparing texts; no I/O
+- `rows`, `replica`: what is stored, and the copy of it in a process
+- `saving`: keeping the file and the document equal
+- `renewal`, `late_edits`: dropping the traces of old edits, and merging what was typed before that
+- `access`: who may read and edit
+- `rooms`, `room`, `participants`, `presence`, `save_times`, `messages`: the open editors of a process
+"""

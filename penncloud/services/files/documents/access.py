@@ -1,0 +1,117 @@
+"""Who may read and edit a document: those who may do so with its file."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import Generic, NamedTuple, cast
+
+from attrs import field, frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import ReadOnlyRow, Row
+from penncloud.services.base.rights import Checked, Edit, Level, Right
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.shares.links import NoSuchLink, open_link
+from penncloud.services.files.tree.entries import VISITOR, Denied, Entry, Folder, ReadOnly
+from penncloud.services.files.tree.rows import FILES
+from penncloud.services.identity.rows import USER_ROWS
+
+
+@frozen
+class User:
+    """Somebody who is logged in."""
+
+    name: str
+
+    @property
+    def author(self) -> str:
+        return self.name
+
+    async def find(self, trees: Trees, address: Address) -> tuple[Folder, Entry]:
+        """Return a file and its folder as the user sees them. Raises FilesError."""
+        folder, file = await Home(trees, self.name).find_address(address)
+        if file.hides_view:
+            raise Denied("download")
+        return folder, file
+
+
+@frozen
+class Guest:
+    """The visitor of a link, who has entered the password with this hash. All of one link are equal."""
+
+    token: str
+    password_hash: str
+    name: str = field(default="", eq=False)
+
+    @property
+    def author(self) -> str:
+        return VISITOR + self.name
+
+    async def find(self, trees: Trees, address: Address) -> tuple[Folder, Entry]:
+        """Return a file, and its folder with the path from that of the link. Raises FilesError."""
+        opened = await open_link(trees.storage, self.token)
+        link = opened.link
+        is_locked = link.password_hash not in ("", self.password_hash)
+        if is_locked or link.can_upload or opened.owner != address.owner:
+            raise NoSuchLink
+        folder, file = await opened.tree.find_id(address.entry_id)
+        ids = [*(each for each, _ in folder.path), file.id]
+        if link.entry_id not in ids:
+            raise NoSuchLink
+        seen = replace(link.seen(file), is_read_only=not link.can_edit)
+        return Folder(folder.id, folder.path[ids.index(link.entry_id) + 1 :]), seen
+
+
+Visitor = User | Guest
+
+
+@frozen
+class Document(Generic[Checked]):
+    """A document that is opened for a visitor, with its file and folder as the visitor sees them."""
+
+    id: str
+    visitor: Visitor
+    address: Address
+    folder: Folder
+    file: Entry
+    _row: Row
+
+    @property
+    def can_edit(self) -> bool:
+        return self.file.can_change
+
+    @property
+    def row(self) -> ReadOnlyRow:
+        return self._row
+
+    def writable_row(self: Document[Edit]) -> Row:
+        return self._row
+
+    def require(self, level: type[Level]) -> Document[Level]:
+        """Raises ReadOnly."""
+        if level.right > (Right.EDIT if self.can_edit else Right.READ):
+            raise ReadOnly
+        return cast("Document[Level]", self)
+
+
+class FileState(NamedTuple):
+    """The content of a file. `stamp` changes whenever `User.find` may give another name or right."""
+
+    etag: str
+    stamp: Hashable
+
+
+async def read_file_state(trees: Trees, address: Address) -> FileState:
+    """Raises NoSuchEntry."""
+    folder, file = await trees.tree(address.owner).find_id(address.entry_id)
+    path = *folder.path, (file.id, file.name)
+    stamps = await gather(trees.grants.stamp(FILES, address.owner, each) for each, _ in path)
+    return FileState(file.etag, (address, path, *stamps))
+
+
+def watched_rows(trees: Trees, owner: str) -> tuple[bytes, ...]:
+    """Return the rows that change with a file of an owner, or with the rights to it."""
+    return *trees.grants.watched_rows(FILES, owner), USER_ROWS.row(owner)

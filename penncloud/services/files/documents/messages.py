@@ -1,0 +1,115 @@
+"""The messages between an editor and its server. They are JSON, with bytes in Base64."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+_Short = Annotated[str, Meta(max_length=200)]
+
+
+class _Message(msgspec.Struct, frozen=True, tag=str.lower, omit_defaults=True):
+    pass
+
+
+# From the editor
+
+
+class Hello(_Message, frozen=True):
+    """The first message. `tab` stays the same when the editor reconnects; `known` is its state vector."""
+
+    tab: _Short
+    generation: _Short = ""
+    known: Annotated[bytes, Meta(max_length=100_000)] = b""
+
+
+class Update(_Message, frozen=True):
+    """An edit. The editor sends the next one after `Stored` or `Refused`, and repeats it without these."""
+
+    generation: _Short
+    update: bytes
+
+
+class Cursor(_Message, frozen=True):
+    """The editor's selection, in a form that only other editors read."""
+
+    cursor: _Short
+
+
+class Differs(_Message, frozen=True):
+    """The editor's text does not match the `Checksum`. A renewal gives everybody the server's text."""
+
+
+Request = Hello | Update | Cursor | Differs
+
+
+# From the server
+
+
+class Person(msgspec.Struct, frozen=True):
+    """Somebody who has the document open."""
+
+    name: str
+    is_guest: bool
+    tone: int  # the colour of the avatar
+    cursor: str = ""
+
+
+class State(_Message, frozen=True):
+    """The text, or what the editor lacks of it, and who is there. `me` is the editor's key in `people`."""
+
+    generation: str
+    update: bytes
+    me: str
+    people: dict[str, Person]
+
+
+class News(_Message, frozen=True):
+    """Stored updates, also the editor's own, and the people who have changed. None: they have left."""
+
+    updates: list[bytes] = []
+    people: dict[str, Person | None] = {}
+
+
+class Status(_Message, frozen=True):
+    """`comments` changes with the comments. `address` is the key of the file's lasting address."""
+
+    name: str
+    folder: str
+    address: str
+    can_edit: bool
+    codec: str
+    lacks_space: bool
+    comments: int
+
+
+class Checksum(_Message, frozen=True):
+    """The CRC-32 of the text in UTF-8, with all updates that were sent so far."""
+
+    value: int
+
+
+class Stored(_Message, frozen=True):
+    """The editor's update is durable."""
+
+
+class Refused(_Message, frozen=True):
+    """The editor's update will never be stored."""
+
+    reason: str
+
+
+class Ended(_Message, frozen=True):
+    """The last message: the editor has no access at present."""
+
+    reason: str
+
+
+class Pulse(_Message, frozen=True):
+    """Shows that the connection is alive."""
+
+
+def encode(message: _Message) -> str:
+    return msgspec.json.encode(message).decode()

@@ -1,0 +1,105 @@
+"""The open editors of a document in one process, and the checks of their rights."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from functools import partial
+from typing import Any, Final, Protocol
+
+from attrs import define
+
+from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.records import RowCache
+from penncloud.services.base.rights import Read
+from penncloud.services.files.documents.access import Document, FileState, Guest, read_file_state
+from penncloud.services.files.documents.messages import Hello, Person, Status, Update
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.identity.logins.login_watches import WatchedLogin
+
+# Some changes leave the stamp as it is: a session expires, or a user removes a share from the own files.
+RECHECK_S: Final = 30.0
+_CHECKED_AT_ONCE: Final = 8
+
+
+class Connection(Protocol):
+    def send(self, text: str) -> None: ...
+
+    def end(self, reason: str = "") -> None:
+        """Close the connection and leave the room. Without a reason, the editor reconnects at once."""
+
+
+@define(eq=False)
+class Participant:
+    """An open editor. `hello` is set while it waits for the text, and `update` until that is answered."""
+
+    key: str
+    connection: Connection
+    document: Document[Read]
+    login: WatchedLogin | None
+    person: Person
+    hello: Hello | None
+    update: Update | None = None
+    status: Status | None = None
+    stamp: Hashable = None
+    recheck_s: float = 0.0
+
+
+class Participants:
+    def __init__(self, documents: Documents, cache: RowCache[Hashable, Any]) -> None:
+        self._documents = documents
+        self._environment = documents.trees.environment
+        self._cache = cache
+        self._all: dict[Participant, None] = {}
+
+    def __iter__(self) -> Iterator[Participant]:
+        return iter(list(self._all))
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+    def add(self, participant: Participant) -> None:
+        self._all[participant] = None
+
+    def remove(self, participant: Participant) -> None:
+        self._all.pop(participant, None)
+
+    async def check(self, address: Address) -> tuple[list[Participant], FileState]:
+        """End the editors without access, and return the others. Raises NoSuchEntry.
+
+        While no row has changed, this takes one round trip for any number of them.
+        """
+        checked = list(self)
+        reads: dict[Hashable, Callable[[], Awaitable[Any]]] = {
+            address: partial(read_file_state, self._documents.trees, address)
+        }
+        for each in checked:
+            if isinstance(guest := each.document.visitor, Guest):
+                reads[guest, address] = partial(self._can_edit, guest, address)
+        found = dict(zip(reads, await self._cache.get_many(reads), strict=True))
+        file, now_s = found[address], self._environment.reactor.seconds()
+        stamps = ((x, (file.stamp, found.get((x.document.visitor, address)))) for x in checked)
+        due = [(x, stamp) for x, stamp in stamps if stamp != x.stamp or x.recheck_s <= now_s]
+        await gather_limited(_CHECKED_AT_ONCE, (self._open_again(*each) for each in due))
+        for each in checked:
+            if each.login is not None:
+                await each.login.is_valid()  # It ends the connection otherwise.
+        return [each for each in checked if each in self._all], file
+
+    async def _can_edit(self, guest: Guest, address: Address) -> bool | None:
+        try:
+            return (await guest.find(self._documents.trees, address))[1].can_change
+        except FilesError:
+            return None
+
+    async def _open_again(self, participant: Participant, stamp: Hashable) -> None:
+        old, environment = participant.document, self._environment
+        if participant.login is not None:
+            participant.login.check_again()
+        try:
+            participant.document = await self._documents.open(old.visitor, old.id)
+        except FilesError as error:
+            participant.connection.end(str(error))
+        pause_s = RECHECK_S * environment.random.uniform(0.5, 1)
+        participant.stamp, participant.recheck_s = stamp, environment.reactor.seconds() + pause_s

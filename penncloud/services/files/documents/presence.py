@@ -1,0 +1,84 @@
+"""Who has a document open, and where their cursors are.
+
+Within a process, cursors are only in memory. Each process has one cell with its people. It writes their
+moves only while another process has such a cell, too.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.records import Records, Row, msgpack_of
+from penncloud.services.files.documents.messages import Person
+from penncloud.services.files.documents.replica import Replica
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD
+from penncloud.services.files.tree.cells import new_id
+from penncloud.store.table import Conflict
+
+MOVES_S: Final = 0.25
+RENEW_S: Final = 20.0
+EXPIRE_S: Final = 60.0
+MAX_PROCESSES: Final = 100
+
+
+class Present(msgspec.Struct, frozen=True):
+    written: float  # Unix seconds
+    people: dict[str, Person]
+
+
+PRESENT: Final = DOCUMENT_ROWS.columns(
+    "present/ROOM", msgpack_of(Present), "who has the document open at one process"
+)
+
+
+class Presence:
+    """The people of a document, as one process knows them."""
+
+    def __init__(self, environment: Environment, row: Row) -> None:
+        self.people: dict[str, Person] = {}
+        self._environment = environment
+        self._row = row
+        self._id = new_id(environment)
+        self._own: dict[str, Person] = {}
+        self._stored: dict[str, Person] = {}
+        self._stored_s = -math.inf
+        self._has_others = False
+        self._expired: list[str] = []
+
+    def update(
+        self, own: Mapping[str, Person], cells: Records[str, Present]
+    ) -> dict[str, Person | None]:
+        """Take the people of this process and the cells of all. Return those who have changed."""
+        oldest = self._environment.now() - EXPIRE_S
+        others = sorted((x for x in cells if x.key != self._id), key=lambda x: x.value.written)
+        self._expired = [each.key for each in others if each.value.written < oldest]
+        people: dict[str, Person] = {}
+        for each in others[len(self._expired) :]:
+            people |= each.value.people
+        old, self._own, self._has_others = self.people, dict(own), bool(people)
+        self.people = people = people | self._own
+        return {key: people.get(key) for key in old | people if old.get(key) != people.get(key)}
+
+    @property
+    def due_s(self) -> float:
+        """The reactor's time at which the cell has to be written."""
+        has_moved = self._has_others and self._own != self._stored
+        has_news = has_moved or self._own.keys() != self._stored.keys()
+        return self._stored_s + (MOVES_S if has_news else RENEW_S)
+
+    async def store(self, replica: Replica) -> None:
+        own = PRESENT[self._id].put(Present(self._environment.now(), self._own))
+        expired = [PRESENT[each].delete() for each in self._expired]
+        # Without the condition, a cell could be left in the row of a deleted document.
+        with suppress(Conflict):
+            await self._row.mutate([HEAD.if_version(replica.head_version), own, *expired])
+            self._stored, self._stored_s = self._own, self._environment.reactor.seconds()
+
+    async def leave(self) -> None:
+        await self._row.delete(PRESENT[self._id])

@@ -1,0 +1,152 @@
+"""The copy of a document in a process, which follows the log and appends to it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from attrs import define, field, frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import paced
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import Column, Loaded, Row
+from penncloud.services.files.documents.rows import HEAD, LAST, LOG, Change, Head, read_snapshot
+from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.tree.entries import NoSuchEntry
+from penncloud.store.table import PAGE_CELLS, Conflict, Range, SubOperation
+
+# With more, edits wait until the file is written, or until the document is renewed.
+MAX_UNSAVED_BYTES: Final = 512 * 1024
+MAX_OVERHEAD_BYTES: Final = 256 * 1024
+
+
+class NoSuchDocument(NoSuchEntry):
+    def __init__(self) -> None:
+        super().__init__("this document has been deleted, or is not shared with you")
+
+
+@frozen
+class Cut:
+    """A document at one moment. `unsaved` has the entries of the log that follow the head's position."""
+
+    row: Row
+    head: Head
+    head_version: int
+    unsaved: Sequence[Sequence[Change]]
+    text: str
+    state: bytes
+
+    @property
+    def position(self) -> int:
+        return self.head.position + len(self.unsaved)
+
+    def replace_head(self, head: Head) -> list[SubOperation]:
+        return [HEAD.if_version(self.head_version), HEAD.put(head)]
+
+
+@define(eq=False)
+class Replica:
+    """A document up to `position`. Call one method at a time, and load a new replica after any error.
+
+    Conflict means that the replica is outdated: the document was renewed, or the log is trimmed beyond it.
+    """
+
+    _environment: Environment
+    row: Row
+    head: Head
+    head_version: int
+    text: SharedText
+    _unsaved: list[Sequence[Change]] = field(factory=list)
+    _unsaved_bytes: int = 0
+    _news: list[bytes] = field(factory=list)
+
+    @staticmethod
+    @retry_on_conflict
+    async def load(environment: Environment, row: Row) -> Replica:
+        """Raises NoSuchDocument."""
+        head = await row.read(HEAD)
+        if head.value is None:
+            raise NoSuchDocument
+        text = await read_snapshot(environment, row, head.value.snapshot)
+        replica = Replica(environment, row, head.value, head.version, text)
+        await replica.catch_up()
+        replica.take_news()
+        return replica
+
+    @property
+    def position(self) -> int:
+        return self.head.position + len(self._unsaved)
+
+    @property
+    def is_saved(self) -> bool:
+        return not self._unsaved
+
+    @property
+    def is_full(self) -> bool:
+        is_worn = self.head.snapshot.overhead_bytes > MAX_OVERHEAD_BYTES
+        return is_worn or self._unsaved_bytes > MAX_UNSAVED_BYTES
+
+    def take_news(self) -> list[bytes]:
+        """Return the updates that were stored since the last call."""
+        news, self._news = self._news, []
+        return news
+
+    def cut(self) -> Cut:
+        """Return the present state. After `append`, catch up first."""
+        text, unsaved = self.text, tuple(self._unsaved)
+        return Cut(self.row, self.head, self.head_version, unsaved, str(text), text.state())
+
+    async def catch_up(
+        self, columns: Sequence[Column[Any]] = (), ranges: Sequence[Range] = ()
+    ) -> Loaded:
+        """Read what has changed, and other cells with the same request. Raises Conflict, NoSuchDocument."""
+        while True:
+            span = LOG.after(self.position)
+            loaded = await self.row.load([HEAD, *columns], [span.first(PAGE_CELLS), *ranges])
+            head, page = loaded[HEAD].value, loaded.page(span)
+            if head is None:
+                raise NoSuchDocument
+            if head.generation != self.head.generation:
+                raise Conflict(0, None)
+            async for entry in paced(self._environment, page):
+                if entry.key != self.position + 1:
+                    raise Conflict(0, None)
+                for change in entry.value:
+                    self.text.apply(change.update)
+                self._add(entry.value)
+            if not page.more:
+                self._set_head(head, loaded[HEAD].version)
+                return loaded
+
+    async def append(self, changes: list[Change], operations: Sequence[SubOperation] = ()) -> None:
+        """Store changes that `text` has already. Raises Conflict."""
+        entry = LAST.add(1), LOG.append(changes, LAST)
+        try:
+            result = await self.row.mutate(
+                [HEAD.if_version(self.head_version), *entry, *operations]
+            )
+        except Conflict:
+            await self.catch_up()  # Each save changes the head.
+            result = await self.row.mutate(
+                [HEAD.if_version(self.head_version), *entry, *operations]
+            )
+        if result.sums[0] == self.position + 1:
+            self._add(changes)
+
+    def _add(self, changes: Sequence[Change]) -> None:
+        self._unsaved.append(changes)
+        self._unsaved_bytes += _size(changes)
+        self._news += [each.update for each in changes]
+
+    def _set_head(self, head: Head, version: int) -> None:
+        saved = head.position - self.head.position
+        if not 0 <= saved <= len(self._unsaved):
+            raise Conflict(0, None)
+        self._unsaved_bytes -= sum(map(_size, self._unsaved[:saved]))
+        del self._unsaved[:saved]
+        self.head, self.head_version = head, version
+
+
+def _size(changes: Sequence[Change]) -> int:
+    return sum(len(each.author) + len(each.update) for each in changes)

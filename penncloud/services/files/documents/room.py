@@ -1,0 +1,269 @@
+"""A document with its open editors in one process.
+
+A room works in rounds, whose cost hardly depends on the number of people: it stores the waiting updates with
+one mutation, reads those of other processes, and sends everybody the same message. Rights are checked after
+an update has arrived and before it is stored, and again between reading and sending.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from twisted.internet.defer import Deferred
+from twisted.logger import Logger
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import paced
+from penncloud.services.base.records import Row
+from penncloud.services.base.rights import Edit
+from penncloud.services.files.contents.text_formats import NotEditable
+from penncloud.services.files.documents import messages
+from penncloud.services.files.documents.access import watched_rows
+from penncloud.services.files.documents.late_edits import LateEdits
+from penncloud.services.files.documents.messages import Person, Update, encode
+from penncloud.services.files.documents.participants import Participant, Participants
+from penncloud.services.files.documents.presence import MAX_PROCESSES, PRESENT, Presence
+from penncloud.services.files.documents.renewal import renew
+from penncloud.services.files.documents.replica import Cut, NoSuchDocument, Replica
+from penncloud.services.files.documents.rows import COMMENT_CHANGES, SAVING, Change
+from penncloud.services.files.documents.save_times import SaveTimes
+from penncloud.services.files.documents.saving import Saver
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.documents.shared_text import TooLong
+from penncloud.services.files.documents.updates import BadUpdate
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
+from penncloud.store.table import Conflict, Subscription
+
+# The shortest and the longest time from the beginning of a round to that of the next.
+ROUND_S: Final = 0.04
+QUIET_S: Final = 5.0
+# Larger updates are stored one at a time.
+_BATCH_BYTES: Final = 100_000
+_MIN_GENERATION_S: Final = 60.0
+_STORED: Final = encode(messages.Stored())
+
+_log = Logger()
+
+
+class Room:
+    def __init__(self, documents: Documents, document_id: str, participants: Participants) -> None:
+        self.participants = participants
+        self._id = document_id
+        self._documents = documents
+        self._trees = documents.trees
+        self._environment = documents.trees.environment
+        self._clock = self._environment.reactor
+        self._row = documents.row(document_id)
+        self._presence = Presence(self._environment, self._row)
+        self._save_times = SaveTimes(self._environment.random.uniform(0, 0.5))
+        self._watches: dict[bytes, Subscription] = {}
+        self._waiting: Deferred[None] | None = None
+        self._has_work = self._is_pausing = self._is_saved = False
+        self._saving: Deferred[None] | None = None
+        self._needs_renewal = False
+        self._summed_position, self._summed_s = -1, self._clock.seconds()
+
+    def wake(self, _: object = None) -> None:
+        """Begin a round soon. Call it after any change of the participants."""
+        self._has_work = True
+        if (
+            self._waiting
+            and not self._waiting.called
+            and not (self._is_pausing and self.participants)
+        ):
+            self._waiting.callback(None)
+
+    def request_renewal(self) -> None:
+        self._needs_renewal = True
+
+    async def run(self, closed: Callable[[], None]) -> None:
+        """Serve the participants until none is left, call `closed`, and write the file."""
+        try:
+            while self.participants:
+                with suppress(Conflict, TooLong):
+                    await self._serve(await Replica.load(self._environment, self._row))
+                for each in self.participants:
+                    each.hello = each.hello or messages.Hello("")
+                await self._wait(self._clock.seconds() + ROUND_S, is_pause=True)
+        except NoSuchEntry:
+            self._end_all(str(NoSuchDocument()))
+        except PennCloudError as error:
+            _log.warn("editors of a document have to reconnect: {error}", error=str(error))
+        finally:
+            closed()
+            self._end_all()
+            self._watch(())
+        with suppress(PennCloudError):  # The job saves it otherwise.
+            await self._presence.leave()
+            if self._saving:
+                await self._saving
+            if not self._is_saved:
+                await self._documents.save(self._id)
+
+    def _end_all(self, reason: str = "") -> None:
+        for each in self.participants:
+            each.connection.end(reason)
+
+    async def _serve(self, replica: Replica) -> None:
+        """Raises Conflict or TooLong if the replica has become unusable."""
+        late_edits, self._needs_renewal = LateEdits(self._environment, replica), False
+        while self.participants:
+            began_s, self._has_work = self._clock.seconds(), False
+            self._watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
+            if not replica.is_full:
+                await self._store_updates(replica, late_edits)
+            etag = await self._send_news(replica)
+            self._is_saved = replica.is_saved
+            self._save_if_due(replica, etag)
+            if self._presence.due_s <= self._clock.seconds():
+                await self._presence.store(replica)
+            await self._wait(began_s + ROUND_S, is_pause=True)
+            has_updates = not replica.is_full and any(each.update for each in self.participants)
+            if not (self._has_work or has_updates):
+                await self._wait(
+                    min(began_s + QUIET_S, self._presence.due_s, self._save_times.due_s)
+                )
+
+    async def _wait(self, until_s: float, *, is_pause: bool = False) -> None:
+        """Wait for a time or for `wake`. That ends a pause only when everybody has left."""
+        if self.participants:
+            self._waiting, self._is_pausing = Deferred(), is_pause
+            delay_s = max(0.0, until_s - self._clock.seconds())
+            timer = self._clock.callLater(delay_s, self._waiting.callback, None)
+            await self._waiting
+            if timer.active():
+                timer.cancel()
+
+    def _watch(self, rows: Sequence[bytes]) -> None:
+        for row in self._watches.keys() - rows:
+            self._watches.pop(row).stop()
+        for row in rows:
+            if row not in self._watches:
+                self._watches[row] = Row(self._trees.table, row).watch(self.wake)
+
+    # -- storing updates -------------------------------------------------------------------------------
+
+    async def _store_updates(self, replica: Replica, late_edits: LateEdits) -> None:
+        # An editor that waits for the text can have seen updates elsewhere that the replica lacks.
+        waiting = {x: x.update for x in self.participants if x.update and not x.hello}
+        if not waiting:
+            return
+        jobs, self._is_saved = self._trees.storage.common.jobs, False
+        await jobs.report_change(SAVING, self._id)
+        allowed, _ = await self.participants.check(_address(replica))
+        batch: dict[Participant, Change] = {}
+        async for sender in paced(self._environment, [x for x in allowed if x in waiting]):
+            update = waiting[sender]
+            size_bytes = len(update.update) + sum(len(each.update) for each in batch.values())
+            if update.generation != replica.head.generation or size_bytes > _BATCH_BYTES:
+                await self._append(replica, batch)
+            if not replica.is_full and (
+                change := await _accept(sender, update, replica, late_edits)
+            ):
+                batch[sender] = change
+        await self._append(replica, batch)
+        await jobs.report_change(SAVING, self._id)  # The first run may have begun meanwhile.
+
+    async def _append(self, replica: Replica, batch: dict[Participant, Change]) -> None:
+        if batch:
+            await replica.append(list(batch.values()))
+        while batch:
+            _answer(batch.popitem()[0], _STORED)
+
+    # -- sending ---------------------------------------------------------------------------------------
+
+    async def _send_news(self, replica: Replica) -> str:
+        """Read and send what has changed. Return the ETag of the file."""
+        early = set(self.participants)  # A later one can know more than the following read.
+        loaded = await replica.catch_up([COMMENT_CHANGES], [PRESENT.first(MAX_PROCESSES)])
+        await self._trees.table.poll_watches()  # for the ends of logins
+        allowed, file = await self.participants.check(_address(replica))
+        people = self._presence.update({x.key: x.person for x in allowed}, loaded.page(PRESENT))
+        common = self._common_messages(replica, people)
+        head, comments = replica.head, loaded[COMMENT_CHANGES].value_or(0)
+        async for each in paced(self._environment, [x for x in allowed if x in early]):
+            for text in [self._state(replica, each, each.hello)] if each.hello else common:
+                each.connection.send(text)
+            seen = each.document
+            status = messages.Status(
+                seen.file.name,
+                seen.file.folder,
+                seen.address.key,
+                seen.can_edit,
+                head.codec,
+                head.lacks_space,
+                comments,
+            )
+            if status != each.status:
+                each.connection.send(encode(status))
+            each.hello, each.status = None, status
+        return file.etag
+
+    def _common_messages(self, replica: Replica, people: dict[str, Person | None]) -> list[str]:
+        updates, now_s = replica.take_news(), self._clock.seconds()
+        texts = [encode(messages.News(updates, people))] if updates or people else []
+        if replica.position != self._summed_position and now_s >= self._summed_s + QUIET_S:
+            self._summed_position, self._summed_s = replica.position, now_s
+            texts.append(encode(messages.Checksum(zlib.crc32(str(replica.text).encode()))))
+        return texts
+
+    def _state(self, replica: Replica, participant: Participant, hello: messages.Hello) -> str:
+        generation = replica.head.generation
+        update = replica.text.state(hello.known if hello.generation == generation else b"")
+        return encode(messages.State(generation, update, participant.key, self._presence.people))
+
+    # -- writing the file ------------------------------------------------------------------------------
+
+    def _save_if_due(self, replica: Replica, etag: str) -> None:
+        if self._saving and not self._saving.called:
+            return
+        now_s, retired = self._clock.seconds(), replica.head.retired
+        is_new = bool(retired) and self._environment.now() < retired[-1].time + _MIN_GENERATION_S
+        renews = replica.is_full or (self._needs_renewal and replica.is_saved and not is_new)
+        self._save_times.update(replica, etag, now_s, is_urgent=renews)
+        if self._save_times.due_s <= now_s:
+            self._save_times.begin(now_s)
+            self._saving = Deferred.fromCoroutine(self._save(replica.cut(), renews=renews))
+            self._saving.addCallback(self.wake)
+
+    async def _save(self, cut: Cut, *, renews: bool) -> None:
+        """This runs beside the rounds, so that typing does not wait for it."""
+        with _log.failuresHandled("cannot save a document"):
+            try:
+                if not await Saver(self._trees, cut).step() and renews and not cut.unsaved:
+                    await renew(self._environment, cut)
+            except NotEditable as error:
+                self._end_all(f"the file has been replaced: {error}")
+            except PennCloudError as error:
+                _log.info("a document is not saved yet: {error}", error=str(error))
+
+
+async def _accept(
+    sender: Participant, update: Update, replica: Replica, late_edits: LateEdits
+) -> Change | None:
+    """Apply an update. Return its change if that is still to be stored; otherwise answer it."""
+    try:
+        change = Change(sender.document.require(Edit).visitor.author, update.update)
+        if update.generation == replica.head.generation:
+            replica.text.accept(change.update)
+            return change
+        await late_edits.merge(update.generation, change)
+        _answer(sender, _STORED)
+    except (BadUpdate, ReadOnly) as error:
+        _answer(sender, encode(messages.Refused(str(error))))
+        if isinstance(error, TooLong):
+            raise
+    return None
+
+
+def _answer(sender: Participant, text: str) -> None:
+    sender.update = None
+    sender.connection.send(text)
+
+
+def _address(replica: Replica) -> Address:
+    return Address(replica.head.owner, replica.head.file_id)

@@ -1,0 +1,78 @@
+"""The rooms of a process, and the limits on them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable
+from contextvars import Context
+from typing import Any, Final
+
+from twisted.internet.defer import Deferred
+from twisted.logger import Logger
+
+from penncloud.services.base.records import RowCache
+from penncloud.services.files.documents.access import Visitor
+from penncloud.services.files.documents.participants import Participant, Participants
+from penncloud.services.files.documents.room import Room
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.tree.entries import FilesError
+
+MAX_ROOMS: Final = 500
+MAX_PER_ROOM: Final = 200
+# Of one user, or of all guests of one link.
+MAX_ROOMS_PER_VISITOR: Final = 30
+MAX_EDITORS_PER_VISITOR: Final = 100
+_CACHE_BYTES: Final = 4 * 1024 * 1024
+
+_log = Logger()
+
+
+class TooManyEditors(FilesError):
+    """A limit on open editors is reached. The message tells which."""
+
+
+class Rooms:
+    def __init__(self, documents: Documents) -> None:
+        trees = documents.trees
+        self._documents = documents
+        self._rights: RowCache[Hashable, Any] = RowCache(
+            trees.table, _CACHE_BYTES, trees.environment.now
+        )
+        self._rooms: dict[str, Room] = {}
+        self._opened: dict[Visitor, Counter[str]] = {}
+        self._joined: dict[Participant, Room] = {}
+
+    def join(self, participant: Participant) -> Room:
+        """Add an editor, which has to `leave` when its connection ends. Raises TooManyEditors."""
+        visitor, document_id = participant.document.visitor, participant.document.id
+        opened = self._opened.get(visitor, Counter()) + Counter([document_id])
+        running = self._rooms.get(document_id)
+        if len(opened) > MAX_ROOMS_PER_VISITOR or opened.total() > MAX_EDITORS_PER_VISITOR:
+            raise TooManyEditors("you have too many documents open; close some of them")
+        if running is None and len(self._rooms) >= MAX_ROOMS:
+            raise TooManyEditors("too many documents are open on this server")
+        if running is not None and len(running.participants) >= MAX_PER_ROOM:
+            raise TooManyEditors("too many people have this document open")
+        room = running or Room(
+            self._documents, document_id, Participants(self._documents, self._rights)
+        )
+        self._opened[visitor], self._joined[participant] = opened, room
+        room.participants.add(participant)
+        if running is None:
+            # The room belongs to no request.
+            Context().run(Deferred.fromCoroutine, self._run(document_id, room))
+        room.wake()
+        return room
+
+    def leave(self, participant: Participant) -> None:
+        room, document = self._joined.pop(participant, None), participant.document
+        if room is not None:
+            if opened := self._opened.pop(document.visitor) - Counter([document.id]):
+                self._opened[document.visitor] = opened
+            room.participants.remove(participant)
+            room.wake()
+
+    async def _run(self, document_id: str, room: Room) -> None:
+        self._rooms[document_id] = room
+        with _log.failuresHandled("the room of a document has failed"):
+            await room.run(closed=lambda: self._rooms.__delitem__(document_id))

@@ -1,0 +1,126 @@
+"""The cells of a document, and the cell that connects its file with it."""
+
+from __future__ import annotations
+
+import zlib
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.records import (
+    BYTES,
+    COUNTER,
+    HEX,
+    INTEGER,
+    TEXT,
+    Column,
+    ReadOnlyRow,
+    RowKind,
+    json_of,
+    msgpack_of,
+)
+from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.tree.cells import new_id
+from penncloud.services.files.tree.rows import FILE_ROWS
+from penncloud.store.table import Conflict, SubOperation
+from penncloud.store.wire.limits import MAX_VALUE_BYTES
+
+DOCUMENT_ROWS: Final = RowKind("document/{id}", "A text file as its editors share it.")
+SAVING: Final = JobKind(
+    "documents-saving",
+    "Writes the edits of a document to its file if no editor's server has, and compacts it.",
+    delay_s=10.0,
+)
+
+
+class Snapshot(msgspec.Struct, frozen=True):
+    """A stored state of a text. `overhead_bytes` is by how much it is larger than the text."""
+
+    id: str
+    parts: int
+    overhead_bytes: int
+
+    @property
+    def columns(self) -> list[Column[bytes]]:
+        return [STATES[self.id, part] for part in range(self.parts)]
+
+
+class Retired(msgspec.Struct, frozen=True):
+    """The last state of an earlier generation, and when that has ended."""
+
+    generation: str
+    snapshot: Snapshot
+    time: float
+
+
+class Head(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The snapshot has the log up to `position`, and its text is that of the file's content `etag`."""
+
+    owner: str
+    file_id: str
+    generation: str  # Yjs's ids and updates are valid within one generation, see `renewal`.
+    snapshot: Snapshot
+    position: int
+    etag: str  # "" if it is not known
+    codec: str
+    byte_order_mark: bytes = b""
+    trimmed: int = 0  # The log is deleted up to here.
+    saved_at: float = 0.0
+    stretch_began: float = 0.0  # when editing last made a version; 0 after a change from outside
+    lacks_space: bool = False  # The owner's quota keeps the file from being written.
+    retired: tuple[Retired, ...] = ()
+
+
+class Change(msgspec.Struct, frozen=True, array_like=True):
+    """A Yjs update. `author` is a username, or `VISITOR` followed by the name that a guest has given."""
+
+    author: str
+    update: bytes
+    is_from_file: bool = False  # Then the snapshot has it already.
+
+
+class Mark(msgspec.Struct, frozen=True):
+    """The document of a file. The mutation that writes the file also writes the position that it has."""
+
+    document_id: str
+    position: int = 0
+
+
+MARKS: Final = FILE_ROWS.columns(
+    "document/ID", json_of(Mark), "the document of a file, and how much of its log the file has"
+)
+HEAD: Final = DOCUMENT_ROWS.column(
+    "head", json_of(Head), "the file, and the snapshot that equals it"
+)
+LAST: Final = DOCUMENT_ROWS.column("last", COUNTER, "the position of the log's last entry")
+LOG: Final = DOCUMENT_ROWS.columns(
+    "log/POSITION", msgpack_of(list[Change]), "confirmed changes", key=HEX
+)
+STATES: Final = DOCUMENT_ROWS.columns(
+    "state/ID/PART", BYTES, "a part of a snapshot: a Yjs update in zlib", key=(TEXT, INTEGER)
+)
+COMMENT_CHANGES: Final = DOCUMENT_ROWS.column(
+    "comment-changes", COUNTER, "how often the comments have changed"
+)
+
+
+async def new_snapshot(
+    environment: Environment, state: bytes, text: str
+) -> tuple[Snapshot, list[SubOperation]]:
+    """Return a snapshot for the state of a text, and the operations that store it."""
+    data = await environment.run_in_thread(zlib.compress, state, 1)
+    parts = [data[at : at + MAX_VALUE_BYTES] for at in range(0, len(data), MAX_VALUE_BYTES)]
+    snapshot = Snapshot(new_id(environment), len(parts), len(state) - len(text.encode()))
+    return snapshot, [each.put(part) for each, part in zip(snapshot.columns, parts, strict=True)]
+
+
+async def read_snapshot(
+    environment: Environment, row: ReadOnlyRow, snapshot: Snapshot
+) -> SharedText:
+    """Raises Conflict if the snapshot has been replaced."""
+    parts = await row.get_many(snapshot.columns)
+    if not all(parts):
+        raise Conflict(0, None)
+    return await SharedText.of_state(environment, zlib.decompress(b"".join(filter(None, parts))))

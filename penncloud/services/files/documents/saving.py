@@ -1,0 +1,221 @@
+"""Keeps a document and its file equal, in both directions. Any number of processes can do this at once.
+
+The file and the document are in different rows. A save first writes the file together with its `Mark`, and
+then the snapshot. So after a crash in between, the mark tells which changes the file has got, even if it
+has been replaced since. The head is read before the file, and the file before its mark.
+
+A change from outside is applied to the snapshot, which is the text that it has replaced. To the editors it
+looks like that of somebody who has not seen the unsaved changes, so Yjs merges it with them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.long_work import chunks, paced
+from penncloud.services.base.rights import Read
+from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
+from penncloud.services.files.documents.differences import compare
+from penncloud.services.files.documents.replica import Cut, NoSuchDocument
+from penncloud.services.files.documents.rows import (
+    DOCUMENT_ROWS,
+    LAST,
+    LOG,
+    MARKS,
+    Change,
+    Head,
+    Mark,
+    new_snapshot,
+    read_snapshot,
+)
+from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES, check_size
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.cells import if_unchanged
+from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
+from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
+
+# Saves share one version of the file, until there is a pause or they have gone on for long.
+STRETCH_PAUSE_S: Final = 300.0
+STRETCH_S: Final = 3600.0
+# Some programs empty a file just before they write it.
+EMPTIED_S: Final = 5.0
+# A character of one byte has four in UTF-32, and a line end can have two characters.
+_MAX_FILE_BYTES: Final = 8 * MAX_NOTE_BYTES
+
+
+async def read_text(tree: Tree[Read], file: Entry) -> StoredText:
+    """Return the content of a file for a document. Raises NotEditable."""
+    if file.is_folder:
+        raise NotEditable(f"“{file.name}” is a folder")
+    check_size(file.size)
+    stored = await tree.environment.run_in_thread(StoredText.decode, await _read(tree, file))
+    check_size(len(stored.text.encode()))
+    return stored
+
+
+async def _read(tree: Tree[Read], file: Entry) -> bytes:
+    return b"".join([piece async for piece in tree.read(file)])
+
+
+@frozen
+class Saver:
+    _trees: Trees
+    _cut: Cut
+
+    async def step(self) -> bool:
+        """Make the next change of the file or the document. Return False if there is none to make now.
+
+        Raises NoSuchEntry, and NotEditable while the file is no text.
+        """
+        cut, head = self._cut, self._cut.head
+        tree = self._trees.tree(head.owner)
+        _, file = await tree.find_id(head.file_id)
+        mark = await tree.row.read(MARKS[file.id])
+        if mark.value is None or DOCUMENT_ROWS.row(mark.value.document_id) != cut.row.name:
+            raise NoSuchDocument
+        # After these errors somebody else has made a step, and the caller needs a new cut.
+        with suppress(Conflict, Changed, NameTaken):
+            if mark.value.position > head.position:
+                await self._complete_save(mark.value.position)
+            elif file.etag != head.etag:
+                if not file.size and 0 <= tree.now() - (file.uploaded or 0) < EMPTIED_S:
+                    return False
+                await self._merge_file(tree, file)
+            elif cut.unsaved:
+                return await self._save(
+                    file, mark.replace(Mark(mark.value.document_id, cut.position))
+                )
+            else:
+                return False
+        return True
+
+    async def _save(self, file: Entry, marking: Sequence[SubOperation]) -> bool:
+        cut = self._cut
+        try:
+            head = await self._write_file(file, marking)
+        except QuotaExceeded:
+            if not cut.head.lacks_space:
+                await cut.row.mutate(cut.replace_head(replace(cut.head, lacks_space=True)))
+            return False
+        await self._advance(replace(head, position=cut.position), cut.state, cut.text)
+        return True
+
+    async def _write_file(self, file: Entry, marking: Sequence[SubOperation]) -> Head:
+        cut, head = self._cut, self._cut.head
+        tree = self._trees.as_owner(head.owner, self._actor())
+        old, now = await _read(tree, file), tree.now()
+        codec, content = await tree.environment.run_in_thread(_encode, head, old, cut.text)
+        if content == old:
+            await tree.writable_row().mutate([if_unchanged(file), *marking])
+            return head
+        goes_on = now < min(head.saved_at + STRETCH_PAUSE_S, head.stretch_began + STRETCH_S)
+        goes_on = goes_on and codec == head.codec
+        written = await Uploads(tree).write_file(
+            file.folder,
+            file.name,
+            content,
+            replace=file.version,
+            must_replace=True,
+            keeps_version=not goes_on,
+            operations=marking,
+        )
+        began = head.stretch_began if goes_on else now
+        return replace(head, etag=written.etag, codec=codec, stretch_began=began)
+
+    def _actor(self) -> str:
+        author = self._cut.unsaved[-1][-1].author
+        return VISITOR if author.startswith(VISITOR) else author
+
+    async def _complete_save(self, position: int) -> None:
+        """Bring the snapshot to the position that somebody has written to the file."""
+        if position > self._cut.position:
+            return
+        text = await self._snapshot()
+        async for change in paced(self._trees.environment, self._edits_through(position)):
+            text.apply(change.update)
+        head = replace(self._cut.head, position=position, etag="")
+        await self._advance(head, text.state(), str(text))
+
+    async def _merge_file(self, tree: Tree[Read], file: Entry) -> None:
+        cut, text = self._cut, await self._snapshot()
+        head, base = replace(cut.head, etag=file.etag, stretch_began=0.0), str(text)
+        # Our own content must not be read in a guessed charset, or be refused for its size.
+        is_candidate = not cut.head.etag and file.size <= _MAX_FILE_BYTES
+        if is_candidate and _decode(head, await _read(tree, file)).text == base:
+            await cut.row.mutate(cut.replace_head(head))
+            return
+        try:
+            stored = await read_text(tree, file)
+        except NotEditable:
+            if cut.text != base:
+                await self._save_copy(file)
+            raise
+        head = replace(head, codec=stored.codec, byte_order_mark=stored.mark)
+        if stored.text == base:
+            await cut.row.mutate(cut.replace_head(head))
+            return
+        update = text.replace(await tree.environment.run_in_thread(compare, base, stored.text))
+        changes = [Change(file.author, update, is_from_file=True)]
+        entry = LAST.add(1), LOG.append(changes, LAST)
+        await self._store_snapshot(head, text.state(), stored.text, entry)
+
+    async def _save_copy(self, file: Entry) -> None:
+        """Keep the unsaved edits of a file that is no longer a text."""
+        cut = self._cut
+        await Uploads(self._trees.as_owner(cut.head.owner, self._actor())).write_file(
+            file.folder,
+            numbered_name(file.name, "last edits"),
+            cut.text.encode(),
+            keep_both=True,
+            upload_id=f"{cut.head.generation}{cut.position}",
+        )
+        await self._advance(replace(cut.head, position=cut.position, etag=""), cut.state, cut.text)
+
+    async def _advance(self, head: Head, state: bytes, text: str) -> None:
+        """Store the snapshot for a later position. The latest entries stay for replicas that lag."""
+        old, now = self._cut.head, self._trees.environment.now()
+        for positions in chunks(range(old.trimmed + 1, old.position + 1), PAGE_CELLS):
+            await self._cut.row.mutate([LOG[each].delete() for each in positions])
+        head = replace(head, trimmed=old.position, saved_at=now, lacks_space=False)
+        await self._store_snapshot(head, state, text)
+
+    async def _store_snapshot(
+        self, head: Head, state: bytes, text: str, operations: Sequence[SubOperation] = ()
+    ) -> None:
+        cut = self._cut
+        snapshot, puts = await new_snapshot(self._trees.environment, state, text)
+        deletions = [each.delete() for each in cut.head.snapshot.columns]
+        new_head = cut.replace_head(replace(head, snapshot=snapshot))
+        await cut.row.mutate([*new_head, *puts, *deletions, *operations])
+
+    async def _snapshot(self) -> SharedText:
+        return await read_snapshot(self._trees.environment, self._cut.row, self._cut.head.snapshot)
+
+    def _edits_through(self, position: int) -> list[Change]:
+        """Return the changes up to a position that the snapshot lacks."""
+        entries = self._cut.unsaved[: position - self._cut.head.position]
+        return [each for each in chain.from_iterable(entries) if not each.is_from_file]
+
+
+def _decode(head: Head, content: bytes) -> StoredText:
+    raw = content.removeprefix(head.byte_order_mark).decode(head.codec, "replace")
+    return StoredText(raw, head.codec, head.byte_order_mark)
+
+
+def _encode(head: Head, old: bytes, text: str) -> tuple[str, bytes]:
+    """Return the codec and the content for a text. It is UTF-8 if the file's charset lacks a character."""
+    stored = _decode(head, old)
+    try:
+        return stored.codec, stored.encode(text)
+    except NotInCharset:
+        return "utf-8", stored.in_utf8().encode(text)

@@ -1,0 +1,143 @@
+"""Opening documents, and the job that looks after them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import Row
+from penncloud.services.base.rights import Read
+from penncloud.services.files.contents.text_formats import NotEditable, StoredText
+from penncloud.services.files.documents.access import Document, Visitor
+from penncloud.services.files.documents.renewal import delete_unused, renew
+from penncloud.services.files.documents.replica import NoSuchDocument, Replica
+from penncloud.services.files.documents.rows import (
+    DOCUMENT_ROWS,
+    HEAD,
+    LAST,
+    MARKS,
+    SAVING,
+    Head,
+    Mark,
+    new_snapshot,
+)
+from penncloud.services.files.documents.saving import Saver, read_text
+from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.cells import if_unchanged, is_id, new_id
+from penncloud.services.files.tree.entries import Entry, NoSuchEntry
+from penncloud.services.identity.quotas import QuotaExceeded
+
+# A document that has not been edited for so long is renewed if it has this overhead.
+IDLE_S: Final = 120.0
+IDLE_OVERHEAD_BYTES: Final = 32 * 1024
+# Completing a save, merging the file, saving, and some attempts that lose against other processes.
+_MAX_STEPS: Final = 8
+_LONGEST_PAUSE_S: Final = 3600.0
+
+
+@frozen
+class Documents:
+    """The methods raise FilesError."""
+
+    trees: Trees
+
+    async def open(self, visitor: Visitor, document_id: str) -> Document[Read]:
+        """Return a document, wherever its file is now."""
+        row = self.row(document_id)
+        head = await row.get(HEAD) if is_id(document_id) else None
+        if head is None:
+            raise NoSuchDocument
+        address = Address(head.owner, head.file_id)
+        try:
+            folder, file = await visitor.find(self.trees, address)
+        except NoSuchEntry as error:
+            raise NoSuchDocument from error
+        return Document(document_id, visitor, address, folder, file, row)
+
+    async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
+        """Return the document of a file, which is created if necessary. The file does not change."""
+        folder, file = await visitor.find(self.trees, address)
+        document_id = await self._ensure(address)
+        return Document(document_id, visitor, address, folder, file, self.row(document_id))
+
+    def row(self, document_id: str) -> Row:
+        return DOCUMENT_ROWS.open(self.trees.table, document_id)
+
+    @retry_on_conflict
+    async def _ensure(self, address: Address) -> str:
+        tree = self.trees.as_owner(address.owner)
+        _, file = await tree.find_id(address.entry_id)
+        slot = await tree.row.read(MARKS[file.id])
+        mark = slot.value or Mark(new_id(tree.environment))
+        head = await self.row(mark.document_id).get(HEAD) if slot else None
+        if head is None:
+            stored = await read_text(tree, file)
+            # The mark comes first, because only it leads to the row.
+            await tree.writable_row().mutate([if_unchanged(file), *slot.replace(mark)])
+            await self._create(mark, address.owner, file, stored)
+        elif head.etag != file.etag:
+            await self.save(mark.document_id)
+        return mark.document_id
+
+    async def _create(self, mark: Mark, owner: str, file: Entry, stored: StoredText) -> None:
+        environment, text, at = self.trees.environment, stored.text, mark.position
+        snapshot, puts = await new_snapshot(
+            environment, SharedText(environment, text).state(), text
+        )
+        head = Head(
+            owner,
+            file.id,
+            generation=new_id(environment),
+            snapshot=snapshot,
+            position=at,
+            etag=file.etag,
+            codec=stored.codec,
+            byte_order_mark=stored.mark,
+            trimmed=at,
+            saved_at=environment.now(),
+        )
+        operations = [HEAD.if_missing(), HEAD.put(head), LAST.put(at), *puts]
+        await self.row(mark.document_id).mutate(operations)
+
+    @retry_on_conflict
+    async def save(self, document_id: str) -> Replica:
+        """Merge the changes of the file, and write all edits so far to it if there is space."""
+        replica = await Replica.load(self.trees.environment, self.row(document_id))
+        for _ in range(_MAX_STEPS):
+            cut = replica.cut()
+            if not await Saver(self.trees, cut).step():
+                break
+            await replica.catch_up()
+            if replica.head.etag and replica.head.position >= cut.position > cut.head.position:
+                break  # Later edits must not keep this going.
+        return replica
+
+    async def look_after(self, document_id: str) -> float | None:
+        """Run the job `SAVING`."""
+        row, environment = self.row(document_id), self.trees.environment
+        slot, last = await row.read_many((HEAD, LAST))
+        head, now = slot.value, environment.now()
+        if head is None:
+            return None
+        idle_s = now - head.saved_at
+        if last.value != head.position:
+            # While an editor's server saves, loading the document here would only take time.
+            if idle_s < SAVING.delay_s or await self._try_to_save(document_id):
+                return now + SAVING.delay_s
+            return now + min(max(idle_s / 10, SAVING.delay_s), _LONGEST_PAUSE_S)
+        if idle_s < IDLE_S:
+            return head.saved_at + IDLE_S
+        if head.snapshot.overhead_bytes > IDLE_OVERHEAD_BYTES:
+            await renew(environment, (await Replica.load(environment, row)).cut())
+        return await delete_unused(row, now)
+
+    async def _try_to_save(self, document_id: str) -> bool:
+        """Return False if the edits have to wait: for space, or for their file to leave the trash."""
+        try:
+            return not (await self.save(document_id)).head.lacks_space
+        except (NoSuchEntry, NotEditable, QuotaExceeded):
+            return False

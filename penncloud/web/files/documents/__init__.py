@@ -1,0 +1,14 @@
+"""The editor in which people write together: its page, and the routes below `/file/document/ID/`."""
+
+from __future__ import annotations
+
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.files.documents._page import guest_editor, user_editor
+from penncloud.web.files.documents._socket import DocumentSockets
+
+__all__ = ["guest_editor", "mount_documents", "user_editor"]
+
+
+def mount_documents(app: Application, context: WebContext) -> None:
+    DocumentSockets(context).mount(app)

@@ -1,0 +1,62 @@
+"""The page of the editor."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from penncloud.platform.sizes import size_text
+from penncloud.services.base.rights import Read
+from penncloud.services.files.contents.text_formats import NotEditable
+from penncloud.services.files.documents.access import Document, Guest, User
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES
+from penncloud.services.files.shares.links import OpenLink
+from penncloud.services.files.tree.entries import Entry
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import CONTENT_SECURITY_POLICY
+from penncloud.web.files._entries import url_of
+
+_MARKDOWN: Final = (".md", ".markdown")
+
+
+async def user_editor(context: WebContext, request: WebRequest, address: Address) -> bytes:
+    """Raises FilesError."""
+    document = await context.cloud.documents.open_file(User(request.login.name), address)
+    return _page(context, request, document, token="", close_url=url_of(document.folder.names))
+
+
+async def guest_editor(
+    context: WebContext, request: WebRequest, opened: OpenLink[Read], file: Entry, close_url: str
+) -> bytes:
+    """Return the page for a file of a link whose password has been checked. Raises FilesError."""
+    guest = Guest(opened.link.token, opened.link.password_hash)
+    try:
+        document = await context.cloud.documents.open_file(guest, Address(opened.owner, file.id))
+    except NotEditable as error:
+        raise WebError(409, sentence(error)) from error
+    return _page(context, request, document, token=guest.token, close_url=close_url)
+
+
+def _page(
+    context: WebContext, request: WebRequest, document: Document[Read], **values: Any
+) -> bytes:
+    # CodeMirror adds its styles at run time.
+    nonce = context.environment.entropy(16).hex()
+    policy = CONTENT_SECURITY_POLICY.replace(
+        "style-src 'self'", f"style-src 'self' 'nonce-{nonce}'"
+    )
+    request.setHeader("content-security-policy", policy)
+    return context.page(
+        request,
+        "files/document.html",
+        path="/files",
+        document=document,
+        can_edit=document.can_edit,
+        is_markdown=document.file.name.lower().endswith(_MARKDOWN),
+        nonce=nonce,
+        max_bytes=MAX_NOTE_BYTES,
+        limit=size_text(MAX_NOTE_BYTES),
+        **values,
+    )

@@ -1,0 +1,160 @@
+"""The WebSocket of an editor. Its messages are in `services.files.documents.messages`."""
+
+from __future__ import annotations
+
+import hashlib
+from functools import partial
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+from wsproto.frame_protocol import CloseReason
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.timeouts import Timeout
+from penncloud.services.base.rights import Read
+from penncloud.services.files.documents import messages
+from penncloud.services.files.documents.access import Document, Guest
+from penncloud.services.files.documents.messages import encode
+from penncloud.services.files.documents.participants import Participant
+from penncloud.services.files.documents.room import Room
+from penncloud.services.files.documents.rooms import TooManyEditors
+from penncloud.services.files.feature import FilesFeature
+from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.identity.logins.login_watches import WatchedLogin
+from penncloud.services.identity.logins.sessions import Session
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.events import PULSE_S
+from penncloud.web.core.rendering import tone
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.websocket import TextSocket
+from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+
+MAX_SOCKETS: Final = 2000
+HELLO_S: Final = 15.0
+_PULSE: Final = encode(messages.Pulse())
+_REQUESTS: Final = msgspec.json.Decoder(messages.Request)
+
+
+class DocumentSockets:
+    """The route, and what the sockets of a process share."""
+
+    def __init__(self, context: WebContext) -> None:
+        self.cloud = context.cloud
+        self.rooms = context.cloud.feature(FilesFeature).rooms
+        self.free = min(MAX_SOCKETS, context.environment.max_clients // 2)
+
+    def mount(self, app: Application) -> None:
+        app.route(f"{DOCUMENT_URL}/socket", access="public")(self.connect)
+
+    async def connect(self, request: WebRequest, document_id: str) -> None:
+        socket: TextSocket
+        try:
+            document = await open_document(self.cloud, request, document_id)
+            socket = _EditorSocket(self, document, request.session)
+        except FilesError as error:
+            socket = _Refusal(self.cloud.environment, str(error))
+        except WebError as error:
+            socket = _Refusal(self.cloud.environment, error.message)
+        if not request.is_gone:
+            socket.accept(request)
+
+
+class _Refusal(TextSocket):
+    """Browsers do not tell a script why a handshake has failed."""
+
+    def __init__(self, environment: Environment, reason: str) -> None:
+        super().__init__(environment)
+        self._reason = reason
+
+    def opened(self) -> None:
+        self.send(encode(messages.Ended(self._reason)))
+        self.close(CloseReason.POLICY_VIOLATION)
+
+
+class _EditorSocket(TextSocket):
+    max_message_bytes = 2 * 1024 * 1024
+    max_received_bytes = 8 * 1024 * 1024
+
+    def __init__(
+        self, server: DocumentSockets, document: Document[Read], session: Session | None
+    ) -> None:
+        super().__init__(server.cloud.environment)
+        self._server = server
+        self._document = document
+        self._session = None if isinstance(document.visitor, Guest) else session
+        self._logins = server.cloud.authenticator.login_watches
+        self._participant: Participant | None = None
+        self._room: Room | None = None
+        self._timer = Timeout(self._environment.reactor, self._pulse)
+
+    def opened(self) -> None:
+        self._timer.start(HELLO_S)
+        self._server.free -= 1
+        if self._server.free < 0:
+            self.end("too many documents are open on this server")
+
+    def received(self, text: str) -> None:
+        try:
+            message = _REQUESTS.decode(text)
+        except (msgspec.DecodeError, RecursionError):
+            message = None
+        me, room = self._participant, self._room
+        match message:
+            case messages.Hello() if me is None:
+                self._join(message)
+            case messages.Update() if me and me.update is None:
+                me.update = message
+            case messages.Cursor() if me:
+                me.person = replace(me.person, cursor=message.cursor)
+            case messages.Differs() if me and room:
+                if me.document.can_edit:
+                    room.request_renewal()
+            case _:
+                self.end("the server does not understand this editor; reload the page")
+        if room:
+            room.wake()
+
+    def overflowed(self) -> None:
+        self.end("this editor has sent too much at once")
+
+    def end(self, reason: str = "") -> None:
+        if reason:
+            self.send(encode(messages.Ended(reason)))
+        self.close(CloseReason.POLICY_VIOLATION if reason else CloseReason.TRY_AGAIN_LATER)
+
+    def closed(self) -> None:
+        self._timer.close()
+        self._server.free += 1
+        if self._participant is not None:
+            if self._participant.login is not None:
+                self._logins.remove(self._participant.login)
+            self._server.rooms.leave(self._participant)
+
+    def _join(self, hello: messages.Hello) -> None:
+        document, session = self._document, self._session
+        # Nobody else knows the tab, so nobody can take this key.
+        key = hashlib.sha256(hello.tab.encode()).hexdigest()[:12]
+        name = session.person.label if session else document.visitor.name
+        login = session and WatchedLogin(session.name, partial(self._is_valid, session), self.end)
+        person = messages.Person(name, session is None, tone(document.visitor.name or key))
+        self._participant = Participant(key, self, document, login, person, hello)
+        self._timer.start(PULSE_S)
+        try:
+            self._room = self._server.rooms.join(self._participant)
+        except TooManyEditors as error:
+            self.end(str(error))
+        if login and self.is_open:
+            self._logins.add(login)
+
+    async def _is_valid(self, session: Session) -> bool:
+        sessions = self._server.cloud.sessions
+        return await sessions.exists(session) and await sessions.find(session.cookie) is not None
+
+    def _pulse(self) -> None:
+        if self._participant is None:
+            self.end()
+        self.send(_PULSE)
+        self._timer.start(PULSE_S)

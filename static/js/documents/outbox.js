@@ -1,0 +1,103 @@
+// The edits of one tab that the server has not confirmed. They are also in the browser's storage, from which the next editor of
+// the document sends them. Sending an edit twice does no harm.
+
+import { Y } from "../../vendor/editor/libraries.mjs";
+import { fromBase64, toBase64 } from "./bytes.js";
+
+// Updates are joined up to this size, which keeps them within the server's limit on insertions.
+const JOINED_BYTES = 8_000;
+
+/** Store a value, or remove it for null. Return false if the storage is full or switched off. */
+export function keep(key, value) {
+  try {
+    if (value === null) {
+      localStorage.removeItem(key);
+    } else {
+      localStorage.setItem(key, value);
+    }
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export function kept(key) {
+  try {
+    return localStorage.getItem(key);
+  } catch {
+    return null;
+  }
+}
+
+export class Outbox {
+  generation = "";
+  /** Whether a closed tab would lose nothing. */
+  isKept = true;
+  #updates = [];
+  #isFirstSent = false;
+  #found = null; // what the storage had, for the outbox of another tab
+
+  constructor(key) {
+    this.key = key;
+  }
+
+  /** Return the outboxes that other tabs have stored with this beginning of their keys. */
+  static others(prefix) {
+    try {
+      return Object.keys(localStorage).filter((key) => key.startsWith(prefix)).map((key) => new Outbox(key).#read());
+    } catch {
+      return [];
+    }
+  }
+
+  #read() {
+    this.#found = kept(this.key);
+    const { generation, updates } = JSON.parse(this.#found);
+    this.generation = generation;
+    this.#updates = updates.map(fromBase64);
+    return this;
+  }
+
+  get isEmpty() {
+    return this.#updates.length === 0;
+  }
+
+  /** The whole text with these edits, in case the server cannot merge them. */
+  get text() {
+    return kept(`text:${this.key}`);
+  }
+
+  set text(text) {
+    keep(`text:${this.key}`, text);
+  }
+
+  add(generation, update) {
+    this.generation = generation;
+    const canJoin = this.#updates.length > Number(this.#isFirstSent) && this.#updates.at(-1).length + update.length <= JOINED_BYTES;
+    this.#updates.push(canJoin ? Y.mergeUpdates([this.#updates.pop(), update]) : update);
+    this.#store();
+  }
+
+  /** Return the message with the oldest update. */
+  next() {
+    this.#isFirstSent = true;
+    return { type: "update", generation: this.generation, update: toBase64(this.#updates[0]) };
+  }
+
+  /** Remove the oldest updates. */
+  remove(count) {
+    this.#updates.splice(0, count);
+    this.#isFirstSent = false;
+    // The other tab may still be open, and have added to it.
+    if (this.#found === null || (this.isEmpty && this.#found === kept(this.key))) {
+      this.#store();
+    }
+  }
+
+  #store() {
+    if (this.isEmpty) {
+      this.text = null;
+    }
+    this.isKept = keep(this.key, this.isEmpty ? null : JSON.stringify({ generation: this.generation, updates: this.#updates.map(toBase64) }));
+  }
+}

@@ -1,0 +1,51 @@
+// The list of the others who have the document open.
+
+const SHOWN_AVATARS = 3;
+
+export function labelOf({ name, is_guest: isGuest }) {
+  if (!isGuest) {
+    return name;
+  }
+  return name ? `${name} (guest)` : "Guest";
+}
+
+function avatar(person) {
+  const element = document.createElement("span");
+  const words = (person.name || labelOf(person)).split(" ");
+  element.className = `avatar tone-${person.tone}`;
+  element.ariaHidden = "true";
+  element.textContent = [words[0], ...words.slice(1).slice(-1)].map(([first]) => first).join("");
+  return element;
+}
+
+/** Show the people in `root`. A click on one calls `goTo` with that person. */
+export function showPeople(root, shared, goTo) {
+  const button = root.querySelector("[data-people]");
+  const menu = button.popoverTargetElement;
+  let shown = "";
+
+  function entry([key, person]) {
+    const element = document.createElement("button");
+    element.append(avatar(person), Object.assign(document.createElement("bdi"), { textContent: labelOf(person) }));
+    element.addEventListener("click", () => {
+      menu.hidePopover();
+      goTo(shared.people.get(key));
+    });
+    return element;
+  }
+
+  function show() {
+    const people = [...shared.people.values()];
+    const names = JSON.stringify([...shared.people.keys(), ...people.map(labelOf)]);
+    if (names !== shown) {
+      shown = names;
+      button.hidden = !people.length;
+      button.title = button.ariaLabel = `Also here: ${people.map(labelOf).join(", ")}`;
+      button.replaceChildren(...people.slice(0, SHOWN_AVATARS).map(avatar), people.length > SHOWN_AVATARS ? `+${people.length - SHOWN_AVATARS}` : "");
+      menu.replaceChildren(...[...shared.people].map(entry));
+    }
+  }
+
+  shared.on("people", show);
+  show();
+}

@@ -1,0 +1,85 @@
+"""Writing a document together."""
+
+from playwright.sync_api import expect
+
+from tests.journeys.document_case import (
+    DocumentJourney,
+    run_in_editor,
+    source,
+    text_box,
+    wait_for_state,
+)
+
+
+class TogetherJourney(DocumentJourney):
+    def test_two_people_write_and_undo_only_their_own(self):
+        ann, bob = self.open_together("# Plan\r\n\r\none\r\n", "dora", "dirk")
+        self.type_at(ann.page, "Control+End", "two 😀")
+        self.wait_for_text("# Plan\n\none\ntwo 😀", bob.page)
+        self.type_at(bob.page, "Control+End", " three")
+        self.wait_for_text("# Plan\n\none\ntwo 😀 three", ann.page)
+        expect(ann.page.get_by_role("button", name="Also here: dirk")).to_be_visible()
+        expect(ann.page.locator('.other-caret[data-name="dirk"]')).to_be_visible()
+        self.check_page(ann)
+        for _ in "two 😀":
+            ann.page.keyboard.press("Control+z")
+        self.wait_for_text("# Plan\n\none\n three", ann.page, bob.page)
+        self.wait_for_file(ann, "# Plan\r\n\r\none\r\n three")
+
+        self.put(ann, "# New plan\r\n\r\none\r\n three")
+        self.wait_for_text("# New plan\n\none\n three", ann.page, bob.page)
+
+        ann.page.get_by_role("button", name="Share").click()
+        ann.page.get_by_role("dialog").get_by_role("button", name="Remove").click()
+        expect(bob.page.get_by_text("is not shared with you")).to_be_visible()
+        expect(text_box(bob.page)).not_to_be_editable()
+
+    def test_text_of_a_tab_that_was_closed_offline_arrives_once(self):
+        ann, bob = self.open_together("one\ntwo\n", "olga", "omar")
+        with self.offline(bob):
+            self.type_at(bob.page, "Control+End", "three")
+            self.type_at(ann.page, "Control+Home", "zero ")
+            url = bob.page.url
+            bob.page.close()
+        pages = [bob.context.new_page(), bob.context.new_page()]
+        for each in pages:
+            each.goto(url)
+        self.wait_for_text("zero one\ntwo\nthree", ann.page, *pages)
+
+    def test_offline_typing_cursor_and_undo_outlast_a_renewal(self):
+        ann, bob = self.open_together("one\ntwo\n", "rena", "reto")
+        with self.offline(bob):
+            self.type_at(bob.page, "Control+End", "3")
+            self.renew(ann.page)
+            self.type_at(ann.page, "Control+Home", "zero ")
+        self.wait_for_text("zero one\ntwo\n3", ann.page, bob.page)
+        bob.page.keyboard.press("Control+z")
+        bob.page.keyboard.type("4")
+        self.wait_for_text("zero one\ntwo\n4", ann.page, bob.page)
+
+    def test_refused_text_is_given_back(self):
+        ann, bob = self.open_together("one\n", "gina", "gert")
+        with self.offline(bob):
+            self.type_at(bob.page, "Control+End", "mine")
+            self.share(ann, "gert", can_edit=False)
+        with bob.page.expect_download() as download:
+            bob.page.get_by_role("button", name="Download your text").click()
+        self.assertEqual(download.value.path().read_text(), "one\nmine")
+        self.wait_for_text("one\n", ann.page, bob.page)
+
+    def test_text_that_a_file_cannot_have_is_kept_out(self):
+        (ann,) = self.open_together("😀", "kurt")
+        run_in_editor(ann.page, r"view.dispatch({changes: {from: 1, insert: 'a\0'}})")
+        self.wait_for_file(ann, "\ufffda\ufffd\ufffd")
+        run_in_editor(ann.page, "view.dispatch({changes: {from: 0, insert: 'é'.repeat(5e5)}})")
+        expect(ann.page.get_by_text("A document can have up to")).to_be_visible()
+        self.assertEqual(len(source(ann.page)), 4)
+
+    def test_thousands_of_replacements_at_once(self):
+        (ann,) = self.open_together("a b\n" * 3000, "tess")
+        changes = (
+            "Array.from({length: 3000}, (_, i) => ({from: 4 * i, to: 4 * i + 1, insert: 'xy'}))"
+        )
+        run_in_editor(ann.page, f"view.dispatch({{changes: {changes}}})")
+        wait_for_state(ann.page, "saved")
+        self.wait_for_file(ann, "xy b\n" * 3000)

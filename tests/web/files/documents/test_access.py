@@ -1,0 +1,113 @@
+"""An open editor has the rights to its file, and loses them with it."""
+
+from msgspec.structs import replace
+
+from penncloud.services.files.documents.rooms import MAX_ROOMS_PER_VISITOR
+from penncloud.services.files.tree.entries import ROOT, Item
+from penncloud.services.identity.grants import Terms
+from tests.web.files.documents.case import DocumentCase
+
+
+class AccessCase(DocumentCase):
+    def check_ends(self, editor, change):
+        """After `change`, nothing goes to or from the editor, also when it reconnects."""
+        ann = self.editor("ann", frontend=1)
+        self.assertEqual(editor.text, ann.text)
+        change() if callable(change) else self.do(change)
+        ann.type("secret")
+        editor.type("late")
+        self.wait()
+        self.assertIsNone(editor.socket)
+        editor.connect()
+        self.wait()
+        self.assertNotEqual(editor.ending, "")
+        self.assertEqual((ann.text, editor.text), ("one\ntwo\nsecret", "one\ntwo\nlate"))
+
+    def check_only_reads(self, editor):
+        self.editor("ann").type("three")
+        self.wait()
+        self.assertEqual((editor.text, editor.status["can_edit"]), ("one\ntwo\nthree", False))
+        editor.type("no")
+        self.check_text("one\ntwo\nthree")
+        self.assertEqual(len(editor.refusals), 1)
+
+    def check_refused(self, editor):
+        self.assertEqual((editor.doc, bool(editor.ending)), (None, True))
+
+
+class UserTests(AccessCase):
+    def test_strangers_are_refused(self):
+        for user, query in (("eve", ""), ("", ""), ("bob", "user=ann"), ("", "link=" + "a" * 22)):
+            self.check_refused(self.editor(user, query=query))
+
+    def test_share_ends(self):
+        self.check_ends(self.editor("bob"), self.shares.unshare(self.folder.id, "bob"))
+
+    def test_share_expires(self):
+        terms = Terms(self.cloud.environment.now() + 2)
+        self.do(self.shares.share(self.folder, "bob", can_edit=True, terms=terms))
+        self.check_ends(self.editor("bob"), lambda: self.servers.clock.advance(2))
+
+    def test_file_leaves_the_shared_folder(self):
+        self.check_ends(self.editor("bob"), self.home.move([Item(self.folder.id, "a.md")], ROOT))
+
+    def test_membership_ends(self):
+        self.do(self.cloud.groups.create("lab"))
+        self.do(self.cloud.groups.add("lab", "eve"))
+        self.do(self.shares.share(self.file, "lab", can_edit=True, is_group=True))
+        self.check_ends(self.editor("eve"), self.cloud.groups.remove("lab", "eve"))
+
+    def test_logout(self):
+        self.check_ends(self.editor("bob"), self.cloud.sessions.end(self.sessions["bob"]))
+
+    def test_account_is_disabled(self):
+        self.check_ends(self.editor("bob"), self.cloud.accounts.set_enabled("bob", False))
+
+    def test_editor_becomes_a_reader(self):
+        bob = self.editor("bob")
+        self.do(self.shares.share(self.folder, "bob", can_edit=False))
+        self.check_only_reads(bob)
+
+    def test_share_without_the_right_to_change(self):
+        self.do(
+            self.shares.share(self.folder, "bob", can_edit=True, terms=Terms(denied=("change",)))
+        )
+        self.check_only_reads(self.editor("bob"))
+
+    def test_open_documents_of_a_user_are_limited(self):
+        for number in range(MAX_ROOMS_PER_VISITOR):
+            last = self.editor(
+                "bob", document_id=self.open_page(f"ann/{self.put(b'', str(number)).id}")
+            )
+        self.assertIn("too many documents", self.editor("bob").ending)
+        last.disconnect()
+        self.assertEqual(self.editor("bob").text, "one\ntwo\n")
+
+
+class GuestTests(AccessCase):
+    def guest(self, entry=None, **options):
+        self.link = self.do(self.shares.create_link(entry or self.folder, **options))
+        return self.editor(query=f"link={self.link.token}&guest=Zo%C3%AB")
+
+    def test_guest_edits_under_a_name(self):
+        ann, guest = self.editor("ann"), self.guest(self.file, can_edit=True)
+        guest.type("three")
+        self.check_text("one\ntwo\nthree", ann)
+        self.assertIn(("Zoë", True), [(x["name"], x["is_guest"]) for x in ann.people.values()])
+
+    def test_link_without_access_to_the_file(self):
+        self.check_refused(self.guest(self.put(b"", "other.md"), can_edit=True))
+        self.check_refused(self.guest(can_upload=True))
+        self.check_refused(self.guest(password_hash="hash"))
+
+    def test_link_stops_allowing_edits(self):
+        guest = self.guest(can_edit=True)
+        self.do(self.shares.change_link(replace(self.link, can_edit=False, can_add=True)))
+        self.check_only_reads(guest)
+
+    def test_link_is_deleted(self):
+        self.check_ends(self.guest(can_edit=True), self.shares.delete_link(self.link.token))
+
+    def test_link_gets_a_password(self):
+        guest = self.guest(can_edit=True)
+        self.check_ends(guest, self.shares.change_link(replace(self.link, password_hash="hash")))
