@@ -1,0 +1,183 @@
+"""Pictures that are pasted into a document. They are ordinary files, in a folder beside it.
+
+The row of the document lists them, so that all its readers see them. Somebody who may edit only the document
+must learn nothing about the files beside it, so the names of folder and picture end with random digits.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import COUNTER, Column, ReadOnlyRow, Row, json_of
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.documents.access import Document, Guest
+from penncloud.services.files.documents.relative_paths import find_for_owner
+from penncloud.services.files.documents.replica import NoSuchDocument
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.tree.entries import (
+    VISITOR,
+    AlreadyStored,
+    Entry,
+    FilesError,
+    NameTaken,
+    NoSuchEntry,
+)
+from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.editing import Editor
+from penncloud.services.files.writing.space import Space
+from penncloud.services.files.writing.uploads import Uploads
+
+MAX_PICTURE_BYTES: Final = 50 * 1024 * 1024
+MAX_PICTURES: Final = 1000
+_MAX_STEM: Final = 40
+# The name of a group is the extension.
+_SIGNATURES: Final = re.compile(
+    rb"(?P<png>\x89PNG\r\n\x1a\n)|(?P<jpg>\xff\xd8\xff)|(?P<gif>GIF8[79]a)|(?P<webp>RIFF.{4}WEBP)"
+    rb"|(?P<avif>.{4}ftypavi[fs])|(?P<heic>.{4}ftyp(?:hei[cxms]|hev[cx]|m[is]f1))"
+    rb"|(?P<bmp>BM.{4}\0{4})|(?P<tiff>II\*\0|MM\0\*)",
+    re.DOTALL,
+)
+_SIGNATURE_BYTES: Final = 12
+
+
+class BadPicture(FilesError):
+    """A picture cannot be added. The message tells why."""
+
+
+class _Pasted(msgspec.Struct, frozen=True):
+    """A move to another owner and a restore change the id of a file, but not its size and time."""
+
+    owner: str
+    file_id: str
+    size: int
+    modified: float
+
+
+_PASTED: Final = DOCUMENT_ROWS.columns(
+    "picture/DIGEST", json_of(_Pasted), "the file of a pasted picture, by the SHA-256 of its path"
+)
+_COUNT: Final = DOCUMENT_ROWS.column("pictures", COUNTER, "the number of pasted pictures")
+
+
+@frozen
+class PastedPictures:
+    _documents: Documents
+
+    async def store(
+        self, document: Document[Edit], name: str, upload_id: str, content: AsyncIterator[bytes]
+    ) -> str:
+        """Store a picture once for each `upload_id`, and return its path.
+
+        Raises FilesError, QuotaExceeded.
+        """
+        start, extension = await _read_signature(content)
+        key = _digest(f"{document.id} {upload_id}")
+        folder_name = f"{_stem(document.file.name) or 'document'}-pictures-{document.id[:6]}"
+        if (await document.row.get(_COUNT) or 0) >= MAX_PICTURES:
+            raise BadPicture(f"at most {MAX_PICTURES} pictures can be added to a document")
+        actor = VISITOR if isinstance(document.visitor, Guest) else document.visitor.name
+        tree = self._documents.trees.as_owner(document.address.owner, actor)
+        await Space(tree).check(len(start))
+        folder = await _ensure_folder(tree, document.address.entry_id, folder_name)
+        name = f"{_stem(name) or 'picture'}-{key[:8]}.{extension}"
+        try:
+            upload = await Uploads(tree).start(folder.id, name, upload_id=key, keep_both=True)
+        except AlreadyStored as error:
+            file = error.entry
+        else:
+            try:
+                await upload.write(start)
+                async for piece in content:
+                    await upload.write(piece)
+                await self.confirm_editor(document)
+                file = await upload.finish()
+            except BaseException:
+                await upload.abort()
+                raise
+        path = f"{folder.name}/{file.name}"
+        await _note(document.writable_row(), _PASTED[_digest(path)], _pasted(tree.user, file))
+        return path
+
+    async def confirm_editor(self, document: Document[Edit]) -> None:
+        """Raise FilesError if the right to edit has ended."""
+        (await self._documents.open(document.visitor, document.id)).require(Edit)
+
+    async def find(self, document: Document[Read], path: str) -> Entry | None:
+        """Return the picture that was pasted with this path, wherever it is now."""
+        trees, owner, column = self._documents.trees, document.address.owner, _PASTED[_digest(path)]
+        pasted = await document.row.get(column)
+        if pasted is None:
+            return None
+        for each in dict.fromkeys((pasted.owner, owner)):  # An heir has it with the same id.
+            with suppress(NoSuchEntry):
+                _, file = await trees.tree(each).find_id(pasted.file_id)
+                if file.is_own_file:
+                    return file
+        with suppress(FilesError):
+            file = await find_for_owner(trees, document.address, path)
+            if (file.size, file.modified) == (pasted.size, pasted.modified):
+                await _note(self._documents.row(document.id), column, _pasted(owner, file))
+                return file
+        return None
+
+
+async def copy_pictures(source: ReadOnlyRow, target: Row) -> None:
+    """List the pictures of one document in another one, too."""
+    async for each in source.scan(_PASTED):
+        if await target.get(each.column) is None:
+            await _note(target, each.column, each.value)
+
+
+async def _read_signature(content: AsyncIterator[bytes]) -> tuple[bytes, str]:
+    """Return the beginning of a picture, and the extension for its type."""
+    start = b""
+    while len(start) < _SIGNATURE_BYTES and (piece := await anext(content, b"")):
+        start += piece
+    match = _SIGNATURES.match(start)
+    if match is None or match.lastgroup is None:
+        raise BadPicture("a picture must be a PNG, JPEG, GIF, WebP, AVIF, HEIC, BMP or TIFF file")
+    return start, match.lastgroup
+
+
+async def _ensure_folder(tree: Tree[Edit], file_id: str, name: str) -> Entry:
+    parent, _ = await tree.find_id(file_id)
+    try:
+        return await Editor(tree).create_folder(parent.id, name)
+    except NameTaken as error:
+        if error.entry.owner or not error.entry.is_folder:
+            raise BadPicture(f"the folder “{name}” cannot be created: its name is taken") from error
+        return error.entry
+
+
+@retry_on_conflict
+async def _note(row: Row, column: Column[_Pasted], pasted: _Pasted) -> None:
+    head, old = await row.read_many((HEAD, column))
+    if not head:
+        raise NoSuchDocument
+    await row.mutate([head.if_unchanged(), *old.replace(pasted), _COUNT.add(0 if old else 1)])
+
+
+def _pasted(owner: str, file: Entry) -> _Pasted:
+    return _Pasted(owner, file.id, file.size, file.modified)
+
+
+def _stem(name: str) -> str:
+    """Return the words of a name without its extension. Every file system accepts them."""
+    stem = unicodedata.normalize("NFC", (name.rpartition(".")[0] or name)[:_MAX_STEM])
+    return "-".join(
+        "".join(x if unicodedata.category(x)[0] in "LMN" else " " for x in stem).split()
+    )
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()

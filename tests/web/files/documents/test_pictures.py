@@ -1,0 +1,114 @@
+"""Pasted pictures, and relative paths."""
+
+from io import BytesIO
+
+import pillow_heif
+from PIL import Image
+
+from penncloud.services.files.documents import pasted_pictures
+from penncloud.services.files.tree.entries import ROOT, Item
+from tests.web.files.documents.case import DocumentCase
+
+PNG = b"\x89PNG\r\n\x1a\n pixels"
+
+
+class PictureCase(DocumentCase):
+    def paste(self, user="ann", content=PNG, query="name=My photo.png&upload=1"):
+        url = f"/file/document/{self.document_id}/picture?{query.replace(' ', '+')}"
+        return self.request(user, f"POST {url} {content.decode('latin-1')}")
+
+    def get(self, user, path, route="picture"):
+        path = path.replace("%", "%25")
+        return self.request(user, f"GET /file/document/{self.document_id}/{route}?path={path}")
+
+    def check_shown(self, user, path):
+        self.assertIn("pixels", self.get(user, path).body)
+
+
+class PictureTests(PictureCase):
+    def setUp(self):
+        super().setUp()
+        self.do(self.shares.share(self.file, "eve", can_edit=True))
+
+    def names(self, *path):
+        folder = self.do(self.home.lookup(["Lab", *path]))
+        return [each.name for each in self.do(self.home.list(folder.id)).entries]
+
+    def test_picture_is_stored_once_beside_the_file(self):
+        path = self.paste("eve").json["path"]
+        self.assertRegex(path, r"^a-pictures-\w{6}/My-photo-\w{8}\.png$")
+        self.assertEqual(self.paste("eve").json["path"], path)
+        folder, name = path.split("/")
+        self.assertEqual(self.names(folder), [name])
+        self.assertEqual(self.content(self.do(self.home.lookup(["Lab", folder, name]))), PNG)
+        for user in ("ann", "bob", "eve"):
+            self.check_shown(user, f"./{path}")
+
+    def test_any_name_gives_a_new_picture(self):
+        names = "", "", "../a.md", "Größe (1)%23.html", "%00", "界" * 300
+        paths = {self.paste("eve", query=f"name={each}").json["path"] for each in names}
+        self.assertEqual(len(paths), len(names))
+        for path in paths:
+            self.check_shown("eve", path)
+
+    def test_other_files_are_refused(self):
+        for content in (b"", b" <svg onload='x()'/>", b"%PDF-1.7 and more"):
+            self.assertIn("must be a PNG", self.paste(content=content).body)
+        self.assertEqual(self.names(), ["a.md"])
+
+    def test_quota_of_the_owner_counts(self):
+        self.do(self.cloud.accounts.set_quota("ann", 10))
+        self.assertEqual(self.paste("eve").status, 507)
+        self.assertEqual(self.names(), ["a.md"])
+
+    def test_number_is_limited(self):
+        self.patch(pasted_pictures, "MAX_PICTURES", 2)
+        self.assertEqual([self.paste(query="").status for _ in range(3)], [200, 200, 400])
+
+    def test_path_gives_no_access_and_reveals_no_name(self):
+        self.put(PNG, "near by.png")
+        self.do(self.home.create_file(ROOT, "top.png", PNG))
+        self.check_shown("bob", "near%20by.png")
+        self.check_shown("ann", "../top.png")
+        refused = [("eve", "near%20by.png"), ("bob", "../top.png")]
+        refused += [("ann", x) for x in ("none.png", "/top.png", "../../top.png", "%00", "a.md/x")]
+        for route in ("picture", "link"):
+            answers = {self.get(*each, route).summary for each in refused}
+            self.assertEqual([each[:3] for each in answers], ["404"])
+
+    def test_another_file_under_a_pasted_name_is_not_shown(self):
+        path = self.paste().json["path"]
+        file = self.do(self.home.lookup(["Lab", *path.split("/")]))
+        self.do(self.home.delete([Item(file.folder, file.name)]))
+        self.wait()
+        self.do(self.home.create_file(file.folder, file.name, PNG))
+        self.assertEqual(self.get("eve", path).status, 404)
+
+    def test_picture_shows_after_the_document_is_moved(self):
+        path = self.paste().json["path"]
+        self.do(self.home.move([Item(self.folder.id, "a.md")], ROOT))
+        self.check_shown("eve", path)
+
+    def test_heic_is_converted(self):
+        photo = BytesIO()
+        pillow_heif.from_pillow(Image.new("RGB", (64, 64))).save(photo)
+        path = self.paste(content=photo.getvalue()).json["path"]
+        self.assertIn("WEBP", self.get("eve", path).body)
+
+    def test_link_leads_to_the_viewer_of_each_visitor(self):
+        self.put(b"b", "b c.md")
+        self.do(self.cloud.files.home("bob").rename(Item(ROOT, "Lab"), "Theirs"))
+        token = self.do(self.shares.create_link(self.folder)).token
+        for user, path, url in (
+            ("ann", "b%20c.md#top", "/files/Lab/b%20c.md?preview=1#top"),
+            ("bob", "b%20c.md", "/files/Theirs/b%20c.md?preview=1"),
+            ("eve", f"b%20c.md&link={token}", f"/s/{token}/b%20c.md?preview=1"),
+            ("eve", f".&link={token}", f"/s/{token}"),
+        ):
+            self.assertEqual(self.get(user, path, "link").find(r"(?i)location: (\S+)"), url)
+
+    def test_path_leads_into_a_shared_folder(self):
+        self.put(PNG, "p.png")
+        own = self.do(self.cloud.files.home("bob").create_file(ROOT, "own.md", b""))
+        self.document_id = self.open_page(f"bob/{own.id}", "bob")
+        self.check_shown("bob", "Lab/p.png")
