@@ -1,0 +1,180 @@
+// Copying, pasting and dropping in a Markdown document.
+
+import { EditorView } from "../../../vendor/editor/libraries.mjs";
+import { isWebAddress } from "./addresses.js";
+import { continuation, insertBlock } from "./blocks.js";
+import { context, edit, isFormatted } from "./context.js";
+import { readUnits } from "./inline-editing.js";
+import { fitIntoCell, hasKind, writeUnits } from "./inline-writer.js";
+import { setLink } from "./links.js";
+import { PICTURE, htmlToMarkdown } from "./pasted-html.js";
+import { addPictures, showMessage, waitingPictures } from "./pictures.js";
+import { cursorLine, lineAt, spansAt, takesFormats } from "./syntax.js";
+import { formatsFor, replaceRange, withBlockMarks } from "./typing.js";
+
+const BLOCK_MARK = /^(#{1,6} |\s*[-*+] |\s*\d+[.)] |> |```|\||---$)/;
+const ITEM = /^([-*+]|\d+[.)]) /;
+
+let isShiftDown = false;
+let isDraggingOwn = false;
+
+function isInCode(state) {
+  const { from, to } = state.selection.main;
+  return to - from < state.doc.length && (!takesFormats(lineAt(state, from)) || hasKind(spansAt(state, from), "code"));
+}
+
+/** Return the `range` that pasted Markdown replaces, and its `source` there: a block needs lines of its own. */
+function fitToPlace(state, markdown) {
+  const range = withBlockMarks(state, state.selection.main);
+  const [first, last] = [lineAt(state, range.from), lineAt(state, range.to)];
+  const isFromStart = range.from === first.from;
+  if (first.cells && !isFromStart) {
+    return { range, source: fitIntoCell(markdown.replace(/\n+$/, "")) };
+  }
+  const lines = markdown.split("\n");
+  if (!takesFormats(first) && !isFromStart) {
+    return { range, source: lines.join(`\n${continuation(first)}`) };
+  }
+  if (first.list && ITEM.test(markdown) && !isFromStart) {
+    const lineBreak = `\n${state.sliceDoc(first.from, first.marker.from)}`;
+    const source = (first.isEmpty ? "" : lineBreak) + lines.join(lineBreak);
+    return { range: first.isEmpty ? { from: first.marker.from, to: range.to } : range, source };
+  }
+  const beginsBlock = BLOCK_MARK.test(lines[0]) && takesFormats(first) && (lines.length > 1 || lines[0].startsWith("#"));
+  const endsBlock = BLOCK_MARK.test(lines.at(-1)) && takesFormats(last) && (lines.length > 1 || beginsBlock);
+  const before = beginsBlock && range.from > first.start ? ["", ""] : [];
+  const after = endsBlock && range.to < last.end ? ["", ""] : [];
+  return { range, source: [...before, ...lines, ...after].join(`\n${isFromStart ? "" : continuation(first)}`) };
+}
+
+/** Replace the selection with `markdown`, which has a `PICTURE` for each of `pictures`. */
+function insert(view, markdown, pictures = []) {
+  const { state } = view;
+  const { range, source } = state.facet(isFormatted) ? fitToPlace(state, markdown) : { range: state.selection.main, source: markdown };
+  const parts = pictures.length ? source.split(PICTURE) : [source];
+  const text = parts.join("");
+  const continuesFormats = !text.includes("\n") && (isInCode(state) || !/[*_~`[\]]/.test(text));
+  const spec = state.facet(isFormatted) ? replaceRange(state, range, text, continuesFormats ? formatsFor(state, range) : []) : state.replaceSelection(text);
+  edit(view, { ...spec, userEvent: "input.paste" });
+  // The page refuses a change that makes the document too long.
+  if (pictures.length && (!text || view.state.doc !== state.doc)) {
+    let position = spec.start ?? range.from;
+    addPictures(view, pictures.map((picture, index) => ({ ...picture, position: (position += parts[index].length) })).filter(({ file }) => file));
+  }
+  return true;
+}
+
+function insertFiles(view, files) {
+  const pictures = [...files].filter(({ type }) => type.startsWith("image/")).map((file) => ({ file }));
+  if (pictures.length < files.length) {
+    showMessage(view.state, "no-picture");
+  }
+  if (pictures.length && !takesFormats(cursorLine(view.state))) {
+    insertBlock(view, "");
+  }
+  return !pictures.length || insert(view, PICTURE.repeat(pictures.length), pictures);
+}
+
+export function choosePictures(view) {
+  const input = view.state.facet(context).root.querySelector("[data-picture-files]");
+  input.value = "";
+  input.onchange = () => insertFiles(view, input.files);
+  input.click();
+  return true;
+}
+
+const pictureFile = (bytes, format) => new File([bytes], `image.${format}`, { type: `image/${format}` });
+
+function fileOfDataUrl(url) {
+  const header = /^data:image\/(png|jpeg|gif|webp);base64,/.exec(url);
+  try {
+    return header && pictureFile(Uint8Array.from(atob(url.slice(header[0].length)), (byte) => byte.charCodeAt(0)), header[1]);
+  } catch {
+    return null; // The caller tells the user that a picture is missing.
+  }
+}
+
+// Word's HTML only names temporary files, which a page cannot read. Their contents are in its RTF.
+function filesOfRtf(rtf) {
+  return [...rtf.matchAll(/\\(png|jpeg)blip(?:\s*\\[a-z]+-?\d*|\s*\{[^{}]*\})*([\s\da-f]+)\}/g)].map(([, format, digits]) =>
+    pictureFile(Uint8Array.from(digits.replace(/\s/g, "").match(/../g) ?? [], (byte) => parseInt(byte, 16)), format),
+  );
+}
+
+function withFiles(pictures, data) {
+  const local = pictures.filter(({ source }) => source.startsWith("file:"));
+  const files = local.length ? filesOfRtf(data.getData("text/rtf")) : [];
+  const localFile = (picture) => (files.length === local.length ? files[local.indexOf(picture)] : null);
+  return pictures.map((picture) => ({ description: picture.description, file: fileOfDataUrl(picture.source) ?? localFile(picture) }));
+}
+
+function insertData(view, data, isPlain) {
+  const { state } = view;
+  const text = (data.getData("text/plain") || data.getData("text/uri-list")).replace(/\r\n?/g, "\n");
+  if (text && (isPlain || isInCode(state))) {
+    return insert(view, text);
+  }
+  // Editors of source code add HTML only for their colours.
+  const html = data.types.includes("vscode-editor-data") ? "" : data.getData("text/html");
+  const { markdown, pictures } = htmlToMarkdown(html);
+  // Word and Excel add a picture of the copied text.
+  if (data.files.length && /^(\uFFFC|\[?!\[.*\))?$/.test(markdown)) {
+    return insertFiles(view, data.files);
+  }
+  const { from, to } = state.selection.main;
+  if (isWebAddress(text.trim()) && from < to && to <= state.doc.lineAt(from).to && !isWebAddress(state.sliceDoc(from, to))) {
+    return setLink(view, text.trim());
+  }
+  if (!markdown || isWebAddress(text)) {
+    return !text || insert(view, text);
+  }
+  const found = withFiles(pictures, data);
+  if (found.some(({ file }) => !file)) {
+    showMessage(state, "pictures-left-out");
+  }
+  const space = (character) => (character === " " && !markdown.includes("\n") ? " " : "");
+  return insert(view, space(text[0]) + markdown + space(text.at(-1)), found);
+}
+
+function drop(event, view) {
+  const { dataTransfer: data, clientX: x, clientY: y } = event;
+  // CodeMirror moves text that is dragged within the document.
+  if (view.state.readOnly || (!data.files.length && (isDraggingOwn || !data.types.includes("text/html")))) {
+    return false;
+  }
+  view.dispatch({ selection: { anchor: view.posAtCoords({ x, y }, false) }, userEvent: "select.pointer" });
+  view.focus();
+  return insertData(view, data, false);
+}
+
+/** Return the source of the selection with complete marks. */
+function copiedText(text, state) {
+  if (!state.facet(isFormatted) || state.selection.main.empty) {
+    return text;
+  }
+  const { from, to } = withBlockMarks(state, state.selection.main);
+  const [first] = spansAt(state, from);
+  const [last] = spansAt(state, to);
+  const written = (start, end) => writeUnits(readUnits(state, start, end));
+  // Code is copied without its marks, since it often goes to a terminal.
+  if (first?.end >= to) {
+    const units = readUnits(state, from, to);
+    return hasKind(units[0]?.spans ?? [], "code") ? units.map((unit) => unit.text).join("") : writeUnits(units);
+  }
+  const [start, end] = [Math.min(to, first?.to ?? from), last?.from ?? to];
+  return written(from, start) + state.sliceDoc(start, end) + written(end, to);
+}
+
+export const clipboard = [
+  waitingPictures,
+  EditorView.clipboardOutputFilter.of(copiedText),
+  EditorView.domEventObservers({
+    keydown: ({ shiftKey, key }) => (isShiftDown = shiftKey && key !== "Insert"),
+    keyup: () => (isShiftDown = false),
+    blur: () => (isShiftDown = false),
+    dragstart: () => (isDraggingOwn = true),
+    dragend: () => (isDraggingOwn = false),
+    mousemove: () => (isDraggingOwn = false), // There is no "dragend" if the dragged element has been redrawn.
+  }),
+  EditorView.domEventHandlers({ paste: (event, view) => view.state.readOnly || insertData(view, event.clipboardData, isShiftDown), drop }),
+];

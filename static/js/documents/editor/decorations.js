@@ -1,0 +1,136 @@
+// Shows the source as formatted text. Only the lines in view are decorated, and the source is never changed.
+
+import { BlockWrapper, Decoration, EditorView, ViewPlugin, syntaxTree } from "../../../vendor/editor/libraries.mjs";
+import { linkTarget, pictureSource } from "./addresses.js";
+import { isFormatted } from "./context.js";
+import { cursorLine, inlineSyntax, isGap, isOnlyMarks, itemNumber, lineAfter, lineAt, linesIn, marksOf, readCells, takesFormats, unescapeMarks } from "./syntax.js";
+import { CheckboxWidget, PictureWidget, TextWidget } from "./widgets.js";
+
+const BULLETS = ["•", "◦", "▪"];
+const TAGS = { bold: "strong", italic: "em", strike: "s", code: "code" };
+const plainLine = Decoration.line({ attributes: { dir: "auto" } });
+
+const hide = (from, to, widget) => (from < to ? [Decoration.replace({ widget }).range(from, to)] : []);
+
+function linkMark(state, link) {
+  const href = linkTarget(state, link);
+  return Decoration.mark(href ? { tagName: "a", attributes: { href, tabindex: "-1" } } : { class: "md-unsafe-link" });
+}
+
+function decorateAtom(state, atom) {
+  const { kind, from, to, address } = atom;
+  if (kind === "escape") {
+    return hide(from, from + 1);
+  }
+  if (kind === "picture") {
+    const description = unescapeMarks(state.sliceDoc(atom.start, atom.end));
+    return hide(from, to, new PictureWidget({ address, description, source: pictureSource(state, address), target: linkTarget(state, atom) }));
+  }
+  const decode = () => new DOMParser().parseFromString(`<p>${state.sliceDoc(from, to)}`, "text/html").body.textContent;
+  return hide(from, to, new TextWidget({ className: `md-${kind}`, textContent: kind === "break" ? "\n" : decode() }));
+}
+
+function decorateInline(state, line) {
+  const { spans, atoms, urls } = inlineSyntax(state, line.from, line.to);
+  const formats = [...spans, ...urls].flatMap((span) => {
+    const [from, to] = [Math.max(span.start, line.start), Math.min(span.end, line.to)];
+    return from < to ? (span.kind in TAGS ? Decoration.mark({ tagName: TAGS[span.kind] }) : linkMark(state, span)).range(from, to) : [];
+  });
+  const marks = marksOf(spans).filter(({ from, to }) => line.from <= from && to <= line.to);
+  return [...formats, ...marks.flatMap(({ from, to }) => hide(from, to)), ...atoms.flatMap((atom) => decorateAtom(state, atom))];
+}
+
+function markerWidget(state, line) {
+  if (line.list === "tasks") {
+    return new CheckboxWidget({ checked: line.isDone, disabled: state.readOnly });
+  }
+  const textContent = line.list === "numbers" ? `${itemNumber(state, line.item)}.` : BULLETS[(line.depth - 1) % BULLETS.length];
+  return new TextWidget({ className: "md-marker", textContent });
+}
+
+function decorateCells(state, line) {
+  const columns = readCells(lineAfter(state, lineAt(state, line.block.from))).map(({ start, end }) => state.sliceDoc(start, end));
+  return line.cells.map(({ from, to }, index) => {
+    const alignment = columns[index]?.endsWith(":") ? (columns[index].startsWith(":") ? "center" : "end") : "start";
+    const style = `--columns: ${columns.length}; text-align: ${alignment}`;
+    const attributes = { role: line.isHeader ? "columnheader" : "cell", "aria-colindex": String(index + 1), dir: "auto", style };
+    const mark = Decoration.mark({ class: "md-cell", attributes, inclusiveStart: true });
+    // The cell includes hidden marks at its end. With `inclusiveEnd`, it would overlap the next one.
+    mark.endSide = mark.startSide - 1;
+    return mark.range(from, to);
+  });
+}
+
+function lineAttributes(state, line, hasCursor) {
+  const isCollapsed = !hasCursor && (isOnlyMarks(line) || isGap(state, line));
+  const classes = [`md-${line.kind}`, isCollapsed && "md-collapsed", line.quotes && "md-quote", line.isDone && "md-done"];
+  return {
+    class: classes.filter(Boolean).join(" "),
+    ...(!line.cells && { dir: "auto" }),
+    ...((line.depth || line.quotes) && { style: `--depth: ${line.depth}; --quotes: ${line.quotes}` }),
+    ...(line.kind === "heading" && { role: "heading", "aria-level": String(line.level) }),
+    ...(line.kind === "row" && { role: "row" }),
+    ...(line.kind === "rule" && { role: "separator" }),
+    ...(!takesFormats(line) && { spellcheck: "false" }),
+  };
+}
+
+/** Return the `attributes` of a line, and the decorations of its `cells` and `text`. A line of marks shows them if it `hasCursor`. */
+export function decorateLine(state, line, hasCursor) {
+  const attributes = lineAttributes(state, line, hasCursor);
+  if (isOnlyMarks(line) && !hasCursor) {
+    return { attributes, cells: [], text: hide(line.from, line.to) };
+  }
+  const text = [
+    ...hide(line.from, line.start, line.list && markerWidget(state, line)),
+    ...(line.cells?.flatMap((cell) => [...hide(cell.from, cell.start), ...hide(cell.end + 1, cell.to)]) ?? []),
+    ...(takesFormats(line) ? decorateInline(state, line) : []),
+    ...hide(line.cells?.at(-1).to ?? line.end, line.to),
+  ];
+  return { attributes, cells: line.cells ? decorateCells(state, line) : [], text };
+}
+
+const tableWrapper = BlockWrapper.create({ tagName: "div", attributes: { class: "md-table", role: "table" } });
+
+class Decorations {
+  constructor(view) {
+    this.decorate(view);
+  }
+
+  update({ view, state, startState, docChanged, viewportChanged, selectionSet, transactions }) {
+    const isReconfigured = transactions.some((each) => each.reconfigured) || state.readOnly !== startState.readOnly;
+    if (docChanged || viewportChanged || selectionSet || isReconfigured || syntaxTree(state) !== syntaxTree(startState)) {
+      this.decorate(view);
+    }
+  }
+
+  decorate({ state, viewport }) {
+    const [text, cells, tables] = [[], [], new Map()];
+    // CodeMirror also draws the ends of the selection when they are out of view.
+    const lines = new Set([...linesIn(state, viewport), cursorLine(state), lineAt(state, state.selection.main.anchor)]);
+    for (const line of lines) {
+      if (!state.facet(isFormatted)) {
+        text.push(plainLine.range(line.from));
+        continue;
+      }
+      const decorated = decorateLine(state, line, state.selection.main.empty && line === cursorLine(state));
+      text.push(Decoration.line({ attributes: decorated.attributes }).range(line.from), decorated.text);
+      cells.push(decorated.cells);
+      if (line.cells) {
+        tables.set(line.block.from, tableWrapper.range(state.doc.lineAt(line.block.from).from, line.block.to));
+      }
+    }
+    this.text = Decoration.set(text.flat(), true);
+    this.cells = Decoration.set(cells.flat(), true);
+    this.tables = BlockWrapper.set([...tables.values()], true);
+  }
+}
+
+export const decorations = ViewPlugin.fromClass(Decorations, {
+  decorations: (plugin) => plugin.text,
+  provide: (plugin) => [
+    // The selections and comments of others must not split a cell.
+    EditorView.outerDecorations.of((view) => view.plugin(plugin)?.cells ?? Decoration.none),
+    EditorView.blockWrappers.of((view) => view.plugin(plugin)?.tables ?? BlockWrapper.set([])),
+  ],
+});

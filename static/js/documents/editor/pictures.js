@@ -1,0 +1,65 @@
+// Stores new pictures beside the file. Until then, each has a placeholder that only this user sees, and that moves with the text.
+
+import { Decoration, EditorView, StateEffect, StateField } from "../../../vendor/editor/libraries.mjs";
+import { holdPage } from "../../leaving.js";
+import { showNotice } from "../../notice.js";
+import { context, copyTemplate, edit } from "./context.js";
+import { escapeAddress, escapeText, fitIntoCell } from "./inline-writer.js";
+import { lineAt } from "./syntax.js";
+import { TemplateWidget } from "./widgets.js";
+
+const MAX_WAITING = 100;
+const added = StateEffect.define();
+const ended = StateEffect.define();
+const placeholder = Decoration.widget({ widget: new TemplateWidget({ name: "storing" }), side: -1 });
+
+export const waitingPictures = StateField.define({
+  create: () => [],
+  update(pictures, { changes, effects }) {
+    const endedFile = effects.find((effect) => effect.is(ended))?.value;
+    // A picture comes before what is typed at its place, but after the pictures that were stored earlier.
+    const moved = pictures.map((picture) => ({ ...picture, position: changes.mapPos(picture.position, endedFile ? 1 : -1) }));
+    return [...moved.filter(({ file }) => file !== endedFile), ...effects.filter((effect) => effect.is(added)).map(({ value }) => value)];
+  },
+  provide: (field) => EditorView.decorations.from(field, (pictures) => Decoration.set(pictures.map(({ position }) => placeholder.range(position)), true)),
+});
+
+export const showMessage = (state, name) => showNotice(copyTemplate(state, name).textContent.replace("{count}", MAX_WAITING));
+
+async function storeFirst(view) {
+  const { file, description } = view.state.field(waitingPictures)[0];
+  try {
+    const path = view.state.readOnly ? "" : await view.state.facet(context).files.store(file);
+    if (view.state.readOnly) {
+      throw new Error(copyTemplate(view.state, "read-only").textContent);
+    }
+    const { position } = view.state.field(waitingPictures)[0];
+    const source = `![${escapeText(description ?? file.name.replace(/\.\w+$/, ""))}](${escapeAddress(path)})`;
+    const insert = lineAt(view.state, position).cells ? fitIntoCell(source) : source;
+    return edit(view, { changes: { from: position, insert }, effects: ended.of(file), scrollIntoView: false });
+  } catch (error) {
+    view.dispatch({ effects: ended.of(file) });
+    showNotice(error.message);
+    return false;
+  }
+}
+
+async function storeAll(view) {
+  let areStored = true;
+  while (view.state.field(waitingPictures).length) {
+    areStored = (await storeFirst(view)) && areStored;
+  }
+  return areStored;
+}
+
+/** Store and insert `pictures`, which have a `file`, a `position`, and perhaps a `description`. */
+export function addPictures(view, pictures) {
+  const waiting = view.state.field(waitingPictures).length;
+  if (waiting + pictures.length > MAX_WAITING) {
+    showMessage(view.state, "too-many-pictures");
+  }
+  view.dispatch({ effects: pictures.slice(0, MAX_WAITING - waiting).map((picture) => added.of(picture)) });
+  if (!waiting) {
+    holdPage(storeAll(view));
+  }
+}

@@ -1,0 +1,134 @@
+// Connects the toolbar to the commands, and lets it show the formats at the cursor.
+
+import { ViewPlugin, redoDepth, searchPanelOpen, undoDepth } from "../../../vendor/editor/libraries.mjs";
+import { context, isFormatted } from "./context.js";
+import { selectedFormats } from "./inline-editing.js";
+import { isProse, lineAt, takesFormats } from "./syntax.js";
+
+const MAX_INSPECTED = 1000; // characters of the selection
+export const isApple = /Mac|iP/.test(navigator.platform);
+
+function pressedCommands(state, line) {
+  const formats = selectedFormats(state, MAX_INSPECTED).map(({ kind }) => kind);
+  const modes = [!state.facet(isFormatted) && "source", searchPanelOpen(state) && "find"];
+  return new Set([...formats, ...modes, line.list, line.quotes && "quote", line.block?.name === "FencedCode" && "codeBlock"]);
+}
+
+/** Return whether each value of `data-needs` is met. */
+function metNeeds(state, line) {
+  const inTable = Boolean(line.cells);
+  const spansLines = state.selection.main.to > line.to;
+  return {
+    undo: undoDepth(state) > 0,
+    redo: redoDepth(state) > 0,
+    text: spansLines || takesFormats(line),
+    paragraph: spansLines || isProse(line),
+    item: Boolean(line.item),
+    table: inTable,
+    "no-table": !inTable,
+    editing: true,
+  };
+}
+
+// Setting the same value again would make the browser lay out the page.
+function assign(element, property, value) {
+  if (element[property] !== value) {
+    element[property] = value;
+  }
+}
+
+class Toolbar {
+  constructor(view, commands) {
+    const { root } = view.state.facet(context);
+    this.element = root.querySelector("[data-toolbar]");
+    this.tools = [...this.element.querySelectorAll("button:not(.menu *), select")];
+    this.style = this.element.querySelector("select");
+    this.menu = this.element.querySelector("[popover]");
+    for (const tool of isApple ? this.tools : []) {
+      tool.title = tool.title.replace("Ctrl+", "⌘").replace("Alt+", "⌥").replace("Shift+", "⇧");
+    }
+    // The text keeps the focus, and so a phone keeps its keyboard.
+    this.element.addEventListener("mousedown", (event) => event.target.closest("select") || event.preventDefault());
+    this.element.addEventListener("click", ({ target }) => {
+      const { command, needs } = target.closest("[data-command]")?.dataset ?? {};
+      if (needs) {
+        this.menu?.togglePopover(false);
+        view.focus();
+      }
+      commands[command]?.(view);
+    });
+    this.element.addEventListener("keydown", (event) => this.handleKey(event, view));
+    this.element.addEventListener("focusin", ({ target }) => this.tools.includes(target) && this.setTabStop(target));
+    this.style?.addEventListener("change", () => {
+      commands[`heading${this.style.value}`](view);
+      // The arrow keys change the value at each step.
+      if (!this.isStepping) {
+        view.focus();
+      }
+    });
+    this.style?.addEventListener("keyup", () => (this.isStepping = false));
+    this.menu?.addEventListener("beforetoggle", () => this.placeMenu());
+    this.show(view.state);
+  }
+
+  placeMenu() {
+    const { left, bottom } = this.menu.previousElementSibling.getBoundingClientRect();
+    this.menu.style.setProperty("--left", `${left}px`);
+    this.menu.style.setProperty("--top", `${bottom}px`);
+  }
+
+  setTabStop(stop) {
+    this.tabStop = stop;
+    this.tools.forEach((tool) => (tool.tabIndex = tool === stop ? 0 : -1));
+  }
+
+  handleKey(event, view) {
+    const isInMenu = this.menu?.matches(":popover-open");
+    const tools = (isInMenu ? [...this.menu.children] : this.tools).filter((tool) => !tool.disabled);
+    const index = tools.indexOf(event.target);
+    const step = this.element.matches(":dir(rtl)") ? -1 : 1;
+    const arrows = isInMenu ? { ArrowDown: index + 1, ArrowUp: index - 1 } : { ArrowRight: index + step, ArrowLeft: index - step };
+    const next = { ...arrows, Home: 0, End: -1 }[event.key];
+    this.isStepping = event.target === this.style && /^Arrow(Up|Down)/.test(event.key) && !event.altKey;
+    if (next !== undefined) {
+      event.preventDefault();
+      tools.at(next % tools.length).focus();
+    } else if (event.key === "Escape" && !isInMenu) {
+      view.focus();
+    }
+  }
+
+  update({ state, transactions }) {
+    if (transactions.length) {
+      this.show(state);
+    }
+  }
+
+  show(state) {
+    const line = lineAt(state, state.selection.main.from);
+    const [pressed, needs] = [pressedCommands(state, line), metNeeds(state, line)];
+    for (const tool of this.element.querySelectorAll("[aria-pressed]:not([data-command=outline])")) {
+      assign(tool, "ariaPressed", String(pressed.has(tool.dataset.command)));
+    }
+    for (const tool of this.element.querySelectorAll("[data-needs]")) {
+      assign(tool, "disabled", state.readOnly || !needs[tool.dataset.needs]);
+    }
+    if (!state.readOnly) {
+      assign(this.element.querySelector("[data-editing-tools]"), "hidden", false);
+    }
+    if (this.style && this.level !== line.level) {
+      this.style.value = this.level = line.level;
+    }
+    if (!this.tabStop || this.tabStop.disabled) {
+      this.setTabStop(this.tools.find((tool) => !tool.disabled));
+    }
+  }
+}
+
+/** Its argument has the commands by the names in `data-command`. */
+export const toolbar = ViewPlugin.fromClass(Toolbar);
+
+export function focusToolbar(view) {
+  view.plugin(toolbar).tabStop.focus();
+  return true;
+}
