@@ -12,7 +12,8 @@ _OPENED = "(await import(document.querySelector('[src$=\"documents/main.js\"]').
 # An editor whose text differs from that of the server asks for a new generation.
 _RENEW = """new Promise((resolve) => {
   shared.on("generation", resolve);
-  const socket = new WebSocket(`/file/document/${document.querySelector("[data-document]").dataset.document}/socket`);
+  const id = document.querySelector("[data-document]").dataset.document;
+  const socket = new WebSocket(`/file/document/${id}/socket`);
   socket.onopen = () => socket.send('{"type": "hello", "tab": ""}');
   socket.onmessage = () => socket.send('{"type": "differs"}');
   shared.on("generation", () => socket.close());

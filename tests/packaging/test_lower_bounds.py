@@ -19,6 +19,8 @@ TESTS = {
     "cli.test_completion": "shtab",
     "deploy.dns.test_providers.CloudflareTests": "dns-lexicon",
     "ec2.test_ec2.DeployTests.test_commands": "boto3",
+    "languages.test_messages": "babel",
+    "web.files.documents.test_editing.FileTests": "pycrdt rapidfuzz",
     "lb.test_certificate.PublicCertificateTests.test_order": "acme josepy requests",
     "platform.test_dns.RecordTests": "dnspython",
     "platform.test_metrics": "prometheus-client",

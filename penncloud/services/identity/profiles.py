@@ -56,6 +56,9 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
     # These are set only in the directory.
     is_disabled: bool = False
     is_group: bool = False
+    # These are tags such as `de` and `de-CH`. Without them, pages use those of the browser.
+    language: str = ""
+    region: str = ""
 
     @property
     def label(self) -> str:

@@ -26,6 +26,7 @@ from twisted.python.failure import Failure
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import NEUTRAL, reader_locale, speaking
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.sessions import Session
@@ -44,6 +45,7 @@ from penncloud.web.core.errors import (
     sentence,
     wait_text,
 )
+from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.time_zones import reader_zone, time_zone
@@ -178,6 +180,10 @@ class Application(Klein):
             try:
                 await self._check_access(route, request)
                 reader_zone.set(time_zone(request))
+                if route.access in ("open", "program") or request.password_login:
+                    reader_locale.set(NEUTRAL)
+                else:
+                    await self._context.address_reader(request)
                 result: Any = execute(endpoint, request, *args, **kwargs)()
                 if isinstance(result, Awaitable):
                     result = await result
@@ -356,10 +362,14 @@ class Application(Klein):
         path = request.path + b"/"
         inherited = (body for below, body in self._error_bodies.items() if path.startswith(below))
         if error_body := request.error_body or next(inherited, None):
-            return self._complete(request, error_body(request, error))
-        if not request.wants_page:
-            return self._complete(request, json_response(request, {"error": error.message}))
-        page = self._context.page(request, "error.html", status=error.status, text=error.message)
+            with speaking(NEUTRAL):
+                return self._complete(request, error_body(request, error))
+        with speaking(NEUTRAL if request.password_login else locale_of(request)):
+            if not request.wants_page:
+                return self._complete(request, json_response(request, {"error": error.message}))
+            page = self._context.page(
+                request, "error.html", status=error.status, text=error.message
+            )
         return self._complete(request, page)
 
     def _as_web_error(self, failure: Failure) -> WebError:
@@ -415,7 +425,7 @@ class Application(Klein):
 
 def json_response(request: WebRequest, value: Any) -> bytes:
     request.setHeader(b"content-type", b"application/json")
-    return msgspec.json.encode(value)
+    return msgspec.json.encode(value, enc_hook=translate_message)
 
 
 async def send_download(

@@ -12,6 +12,8 @@ from markupsafe import Markup
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import reader_locale
+from penncloud.platform.i18n.catalogues import ENGLISH, catalogue_of
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.admin import Administration
@@ -22,8 +24,9 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
+from penncloud.web.core.languages import locale_of
 from penncloud.web.core.link_previews import LinkPreviews
-from penncloud.web.core.rendering import create_templates
+from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
 
 # Pieces that `long_page` renders in one step. Jinja yields about two for each row of a table.
@@ -81,12 +84,30 @@ class WebContext:
     navigation: Navigation = field(init=False)
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
     link_previews: LinkPreviews = field(factory=LinkPreviews)
-    templates: Templates = field(init=False)
+    _templates: dict[str, Templates] = field(init=False)
 
     def __attrs_post_init__(self) -> None:
-        self.templates = create_templates(self.static_url)
+        self._templates = {ENGLISH: create_templates(self.static_url)}
         icons: Any = self.templates.get_template("icons.html").module
         self.navigation = Navigation(icons.shapes)
+
+    @property
+    def templates(self) -> Templates:
+        """The templates in the reader's language. Do not keep them, or their macros, for other readers."""
+        language = reader_locale.get().language
+        if language not in self._templates:
+            self._templates[language] = in_language(self._templates[ENGLISH], language)
+        return self._templates[language]
+
+    async def address_reader(self, request: WebRequest) -> None:
+        """Use the user's locale for the rest of a request."""
+        locale = locale_of(request)
+        if locale.language not in self._templates:
+            await self.environment.run_in_thread(catalogue_of, locale.language)
+            self._templates[locale.language] = in_language(
+                self._templates[ENGLISH], locale.language
+            )
+        reader_locale.set(locale)
 
     @property
     def environment(self) -> Environment:

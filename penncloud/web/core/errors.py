@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import as_sentence, message_of
 from penncloud.services.base.throttle import TooManyAttempts
 
 
@@ -44,8 +45,7 @@ class TooManyBodies(PennCloudError):
 
 def sentence(error: Exception) -> str:
     """Return the text of an error as a sentence. A sentence stays as it is: it may begin with a name."""
-    text = str(error)
-    return text if text.endswith(".") else f"{text[:1].upper()}{text[1:]}."
+    return as_sentence(message_of(error))
 
 
 def wait_text(error: TooManyAttempts) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Hashable
 from typing import Final
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import reader_locale
 from penncloud.web.core.time_zones import reader_zone
 
 MAX_FRAGMENT_BYTES: Final = 16 * 1024 * 1024
@@ -18,12 +19,12 @@ class Fragments:
         self._rendered: Cache[Hashable, str] = Cache(max_bytes)
 
     def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
-        """Return `render(*arguments)`, which must depend on nothing else but the reader's time zone.
+        """Return `render(*arguments)`, which may depend only on them and the reader's zone and locale.
 
         A macro has to be imported without context. Otherwise each page has a new one. An argument that can
         hold much more than is shown needs `memory_bytes`.
         """
-        key = render, reader_zone.get(), arguments
+        key = render, reader_zone.get(), reader_locale.get(), arguments
         text = self._rendered.get(key)
         if text is None:
             text = render(*arguments)

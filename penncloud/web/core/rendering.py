@@ -7,7 +7,7 @@ from collections.abc import Callable, MutableMapping
 from datetime import UTC, datetime
 from functools import cache
 from importlib.resources import files
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 from jinja2 import Environment as Templates
@@ -15,11 +15,15 @@ from jinja2 import FunctionLoader, StrictUndefined
 from jinja2.runtime import Context
 from markupsafe import Markup
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, reader_locale
+from penncloud.platform.i18n.catalogues import ENGLISH
+from penncloud.platform.i18n.formats import number_text
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_text
 from penncloud.web.core.fragments import Fragments
+from penncloud.web.core.languages import catalogue_url, translate_message
 from penncloud.web.core.time_zones import reader_zone
+from penncloud.web.core.translations import ConstantTexts, tr, trc, trn
 
 
 class _Context(Context):
@@ -36,6 +40,7 @@ class _Context(Context):
 
 class _Templates(Templates):
     context_class = _Context
+    language = ENGLISH
 
     def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
         # Jinja's ChainMap is slow to copy, which each page, import and include does.
@@ -51,23 +56,35 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         trim_blocks=True,
         lstrip_blocks=True,
         auto_reload=False,
+        extensions=[ConstantTexts],
     )
     templates.filters.update(
         with_links=lambda text: Markup(linked_html(text)),
         static_url=static_url,
-        size=size_text,
+        size=lambda size_bytes: str(Size(size_bytes)),
+        number=number_text,
         iso=iso_time,
         time=time_text,
         day=day_text,
         notification_text=lambda notification: notification.text_in(reader_zone.get()),
-        json=lambda value: msgspec.json.encode(value).decode(),
+        json=lambda value: msgspec.json.encode(value, enc_hook=translate_message).decode(),
         initials=initials,
         tone=tone,
     )
     templates.globals["cached"] = Fragments().get
+    templates.globals.update(
+        tr=tr, trc=trc, trn=trn, locale=reader_locale.get, catalogue_url=catalogue_url
+    )
     icons: Any = templates.get_template("icons.html").module
     templates.globals["icon"] = cache(icons.icon)
     return templates
+
+
+def in_language(templates: Templates, language: str) -> Templates:
+    """Return templates with the same filters and globals, which are compiled for another language."""
+    translated: Any = templates.overlay()
+    translated.language = language
+    return cast("Templates", translated)
 
 
 def initials(name: str) -> str:

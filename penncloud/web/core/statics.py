@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import gzip
 import hashlib
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.languages import catalogue_script, catalogue_url
 from penncloud.web.core.request import WebRequest
 
 _TYPES: Final = {
@@ -53,6 +55,11 @@ class _File:
         return gzip.compress(self.data, mtime=0)
 
 
+@cache
+def _catalogue_file(language: str) -> _File:
+    return _File(catalogue_script(language), ".js")
+
+
 class Statics:
     """Files of a directory tree, in memory."""
 
@@ -88,6 +95,15 @@ class Statics:
             if name == _PDF_WORKER:
                 request.setHeader(b"content-security-policy", _PDF_WORKER_POLICY)
             return self._respond(request, found)
+
+        @app.route("/static/<version>/languages/<language>.js", access="open")
+        def catalogue(request: WebRequest, version: str, language: str) -> bytes:
+            if language not in (*languages(), PSEUDO):
+                raise WebError(404, "File not found.")
+            # During an upgrade, the texts of another release are better than none.
+            if f"/{version}/" in catalogue_url(language):
+                request.setHeader(b"cache-control", _NO_EXPIRY)
+            return self._respond(request, _catalogue_file(language))
 
         @app.route("/favicon.ico", access="open")
         def favicon(request: WebRequest) -> bytes:

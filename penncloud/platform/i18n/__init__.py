@@ -1,0 +1,44 @@
+"""Texts in the language of their reader. See docs/developing/languages.md.
+
+    raise NameTaken(tr("“{name}” already exists here", name=name))
+
+`tr` returns a `Message`. That is the English text for logs, commands and protocols, and it remembers its
+values. Pages translate it when they show it; other code calls `translate`.
+"""
+
+from penncloud.platform.i18n.locales import NEUTRAL, Locale, reader_locale, speaking
+from penncloud.platform.i18n.messages import (
+    Listed,
+    Message,
+    Moment,
+    Number,
+    Size,
+    Wording,
+    as_sentence,
+    message_of,
+    tr,
+    translate,
+    trc,
+    trn,
+    wording_of,
+)
+
+__all__ = [
+    "NEUTRAL",
+    "Listed",
+    "Locale",
+    "Message",
+    "Moment",
+    "Number",
+    "Size",
+    "Wording",
+    "as_sentence",
+    "message_of",
+    "reader_locale",
+    "speaking",
+    "tr",
+    "translate",
+    "trc",
+    "trn",
+    "wording_of",
+]

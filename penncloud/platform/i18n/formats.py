@@ -1,0 +1,74 @@
+"""Numbers and dates as the reader's region writes them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import date, datetime
+from functools import lru_cache
+from typing import Any
+
+from penncloud.platform.i18n.catalogues import ENGLISH, PSEUDO
+from penncloud.platform.i18n.locales import find_region, reader_locale
+
+
+def number_text(number: float, decimals: int = 0) -> str:
+    """Without a region, thousands are not separated."""
+    return _number_text(number, decimals, reader_locale.get().region)
+
+
+@lru_cache(4096)
+def _number_text(number: float, decimals: int, region: str) -> str:
+    plain, data = f"{number:.{decimals}f}", find_region(region)
+    if data is None:
+        return plain
+    whole = data.decimal_formats[None].pattern.partition(".")[0]
+    from babel.numbers import format_decimal
+
+    return format_decimal(plain, f"{whole}.{'0' * decimals}".rstrip("."), data)
+
+
+def date_text(moment: date | datetime, skeleton: str) -> str | None:
+    """Return the fields that a skeleton of the CLDR names, or None if the reader has no region.
+
+    Examples are `yMMMEd`, `MMMd`, `yMMMM` and `EEEE`. `jm`, alone or at the end, is the time of day.
+    """
+    region = reader_locale.get().region
+    return _pattern(skeleton, region).apply(moment, find_region(region)) if region else None
+
+
+@lru_cache(1000)
+def _pattern(skeleton: str, region: str) -> Any:
+    from babel.dates import match_skeleton, parse_pattern
+
+    data: Any = find_region(region)
+    fields, clock = skeleton.removesuffix("jm"), data.time_formats["short"].pattern
+    if not fields:
+        return parse_pattern(clock)
+    closest = match_skeleton(fields, data.datetime_skeletons) if len(set(fields)) > 1 else None
+    day = data.datetime_skeletons[closest].pattern if closest else fields
+    # The closest pattern can have shorter names than those that are asked for.
+    if "MMMM" in fields and "MMMM" not in day:
+        day = day.replace("MMM", "MMMM")
+    if "EEEE" in fields and "EEEE" not in day:
+        day = day.replace("EEE", "E").replace("E", "EEEE")
+    return parse_pattern(
+        day if fields == skeleton else data.datetime_formats["medium"].format(clock, day)
+    )
+
+
+def first_weekday() -> int:
+    """Return the first day of the reader's week. Monday is 0."""
+    data = find_region(reader_locale.get().region)
+    return data.first_week_day if data else 0
+
+
+def list_text(items: Sequence[str], *, is_choice: bool = False) -> str:
+    """Return "a, b and c", or "a, b or c", in the reader's language."""
+    language = reader_locale.get().language
+    if len(items) < 2:
+        return "".join(items)
+    if language in (ENGLISH, PSEUDO):
+        return f"{', '.join(items[:-1])} {'or' if is_choice else 'and'} {items[-1]}"
+    from babel.lists import format_list
+
+    return format_list(items, "or" if is_choice else "standard", find_region(language))

@@ -1,0 +1,101 @@
+"""The language and the region of a reader, and choosing them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from penncloud.platform.i18n.catalogues import ENGLISH, PSEUDO, languages
+
+if TYPE_CHECKING:
+    import babel
+
+_MAX_HEADER_CHARS: Final = 200
+_RANGE: Final = re.compile(r"([a-z]{2,3}(?:-[a-z0-9]{1,8})*)(?:;q=([01](?:\.[0-9]*)?))?")
+
+
+class Locale(NamedTuple):
+    """`language` chooses the texts. `region`, such as `de-CH`, chooses the formats; "": neutral ones."""
+
+    language: str = ENGLISH
+    region: str = ""
+
+    @property
+    def direction(self) -> str:
+        if self.language == PSEUDO:
+            return "rtl"
+        data = None if self.language == ENGLISH else find_region(self.language)
+        return data.text_direction if data else "ltr"
+
+
+# That of commands, logs, protocols and the API.
+NEUTRAL: Final = Locale()
+reader_locale: Final[ContextVar[Locale]] = ContextVar("reader_locale", default=NEUTRAL)
+
+
+@contextmanager
+def speaking(locale: Locale) -> Iterator[None]:
+    """Translate and format for another reader, such as the recipient of a mail."""
+    previous = reader_locale.get()
+    reader_locale.set(locale)
+    try:
+        yield
+    finally:
+        reader_locale.set(previous)
+
+
+def choose_locale(accepted: str, language: str = "", region: str = "") -> Locale:
+    """Return the locale for the header Accept-Language, and for what the user has chosen, if anything."""
+    return _choose(accepted[:_MAX_HEADER_CHARS], language, region)
+
+
+@lru_cache(1000)
+def _choose(accepted: str, language: str, region: str) -> Locale:
+    tags = _accepted_tags(accepted)
+    if language in languages():
+        tags = [*(each for each in tags if find_language(each) == language), language]
+    elif tags[:1] == [PSEUDO.lower()]:
+        return Locale(PSEUDO, ENGLISH)
+    else:
+        language = next(filter(None, map(find_language, tags)), ENGLISH)
+    # Of "de, de-CH", the second tells more.
+    exact = [each for each in tags if each.startswith(f"{tags[0]}-")]
+    found = next(filter(None, map(find_region, (region, *exact, *tags))), None)
+    return Locale(language, str(found).replace("_", "-") if found else "")
+
+
+def _accepted_tags(header: str) -> list[str]:
+    """Return the tags in lower case, the preferred one first (RFC 9110, 12.5.4)."""
+    parts = "".join(header.lower().replace("_", "-").split()).split(",")
+    ranges = [(x[1], float(x[2] or 1)) for x in map(_RANGE.fullmatch, parts) if x]
+    return [tag for tag, weight in sorted(ranges, key=lambda each: -each[1]) if weight]
+
+
+def find_language(tag: str) -> str | None:
+    """Return the one of `languages` that is closest to a tag such as `de_AT`, if it is the same language."""
+    first, *wanted = tag.strip().lower().replace("_", "-").split("-")
+    same = [each for each in languages() if each.partition("-")[0] == first]
+    if len(same) > 1 and (data := find_region(tag)) and data.script:
+        wanted.append(data.script.lower())
+    return max(same, key=lambda x: len(set(x.lower().split("-")) & set(wanted)), default=None)
+
+
+@lru_cache(1000)
+def find_region(tag: str) -> babel.Locale | None:
+    """Return the formats of the CLDR for a tag, or for its longest known beginning."""
+    if not _RANGE.fullmatch(tag.lower()):
+        return None
+    import babel  # Most processes never need it.
+
+    parts = tag.split("-")[:3]
+    while parts:
+        with suppress(ValueError, babel.UnknownLocaleError):
+            found = babel.Locale.parse("_".join(parts))
+            if not found.variant:
+                return found
+        parts.pop()
+    return None

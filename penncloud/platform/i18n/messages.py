@@ -1,0 +1,176 @@
+"""English texts that can be translated later, and their values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from typing import Final, TypeAlias
+
+from markupsafe import escape
+from msgspec import Struct
+from msgspec.structs import replace
+
+from penncloud.platform.i18n.catalogues import VALUE, catalogue_of
+from penncloud.platform.i18n.formats import date_text, list_text, number_text
+from penncloud.platform.i18n.locales import NEUTRAL, reader_locale, speaking
+
+_ENDS: Final = tuple(".?!\N{IDEOGRAPHIC FULL STOP}\uff01\uff1f")
+
+
+class _Value(Struct, frozen=True, tag=True, omit_defaults=True):
+    """`str` returns it for the present reader."""
+
+
+class Number(_Value, frozen=True):
+    """An amount. A plain `int`, such as a year or a port, is not formatted."""
+
+    value: int | float
+    decimals: int = 0
+
+    def __str__(self) -> str:
+        return number_text(self.value, self.decimals)
+
+
+class Size(_Value, frozen=True):
+    """A number of bytes, in decimal units."""
+
+    size_bytes: int
+
+    def __str__(self) -> str:
+        size, power = float(self.size_bytes), 0
+        while size >= 999.5 and power < len(_UNITS) - 1:
+            size, power = size / 1000, power + 1
+        has_fraction = power == len(_UNITS) - 1 or (power > 0 and size < 9.95)
+        return f"{number_text(size, int(has_fraction))} {translate(_UNITS[power])}"
+
+
+class Moment(_Value, frozen=True):
+    """A day or a time on the reader's clock, see `date_text`. `neutral` is for a reader without a region."""
+
+    time: datetime
+    skeleton: str
+    neutral: str
+
+    def __str__(self) -> str:
+        return date_text(self.time, self.skeleton) or self.neutral
+
+
+class Listed(_Value, frozen=True):
+    """Values that are joined with "and", with "or", or with another separator."""
+
+    items: tuple[Value, ...]
+    separator: str = "and"
+
+    @classmethod
+    def of(cls, items: Iterable[object], separator: str = "and") -> Message:
+        return Wording("{items}", {"items": cls(tuple(map(_value, items)), separator)}).message()
+
+    def __str__(self) -> str:
+        texts = [str(each) for each in self.items]
+        if self.separator in ("and", "or"):
+            return list_text(texts, is_choice=self.separator == "or")
+        return self.separator.join(texts)
+
+
+class Wording(_Value, frozen=True):
+    """What a message is made of. Unlike a `Message`, it can be stored."""
+
+    text: str
+    values: dict[str, Value] = {}
+    context: str = ""
+    plural: str = ""
+    count: int = 1
+    is_sentence: bool = False
+
+    def message(self) -> Message:
+        with speaking(NEUTRAL):
+            message = Message(self)
+        message.wording = self
+        return message
+
+    def __str__(self) -> str:
+        language = reader_locale.get().language
+        text = catalogue_of(language).find(self.context, self.text, self.plural, self.count)
+        if self.values:
+            text = VALUE.sub(lambda name: str(self.values.get(name[1], name[0])), text)
+        if self.is_sentence and not text.endswith("." if language == NEUTRAL.language else _ENDS):
+            return f"{text[:1].upper()}{text[1:]}{translate(_FULL_STOP)}"
+        return text
+
+
+Value: TypeAlias = str | Number | Size | Moment | Listed | Wording
+
+
+class Message(str):
+    """An English text with its wording. Operations of strings return only the English text.
+
+    msgspec refuses it: store `str(message)`, `translate(message)` or its wording.
+    """
+
+    wording: Wording
+
+    def __html__(self) -> str:
+        """Templates call this, so they show the translation."""
+        return escape(translate(self))
+
+
+def tr(text: str, /, **values: object) -> Message:
+    """Mark a text for translation. A value can be a message, or an error with one."""
+    return Wording(text, _values(values)).message()
+
+
+def trc(context: str, text: str, /, **values: object) -> Message:
+    """Like `tr`, for a text that has several meanings. The context tells translators which it is."""
+    return Wording(text, _values(values), context).message()
+
+
+def trn(text: str, plural: str, count: int, /, **values: object) -> Message:
+    """Like `tr`, for a text that depends on a number. That is the value `count`."""
+    return Wording(text, _values({"count": Number(count)} | values), "", plural, count).message()
+
+
+def translate(text: object) -> str:
+    """Return a message, an error or a value for the present reader. Other text stays as it is."""
+    return str(_value(text))
+
+
+def message_of(error: BaseException) -> str:
+    """Return `str(error)`, as a `Message` if the error was raised with one."""
+    text = str(error)
+    return next((x for x in error.args if isinstance(x, Message) and x == text), text)
+
+
+def wording_of(text: str) -> Wording | None:
+    return text.wording if isinstance(text, Message) else None
+
+
+def as_sentence(text: str) -> str:
+    """Add a capital letter and a full stop. A sentence stays as it is: it may begin with a name."""
+    if text.endswith("."):
+        return text
+    if isinstance(text, Message):
+        return replace(text.wording, is_sentence=True).message()
+    return f"{text[:1].upper()}{text[1:]}."
+
+
+def _values(values: dict[str, object]) -> dict[str, Value]:
+    return {name: _value(each) for name, each in values.items()}
+
+
+def _value(value: object) -> Value:
+    if isinstance(value, BaseException):
+        value = message_of(value)
+    if isinstance(value, Message):
+        return value.wording
+    return value if isinstance(value, Number | Size | Moment | Listed | Wording) else str(value)
+
+
+_FULL_STOP: Final = trc("the end of a sentence", ".")
+_UNITS: Final = (
+    trc("unit", "B"),
+    trc("unit", "kB"),
+    trc("unit", "MB"),
+    trc("unit", "GB"),
+    trc("unit", "TB"),
+    trc("unit", "PB"),
+)

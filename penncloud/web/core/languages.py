@@ -1,0 +1,54 @@
+"""The locale of a request, and the translations that scripts need."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Hashable
+from functools import cache
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.i18n import Locale, reader_locale, translate
+from penncloud.platform.i18n.catalogues import catalogue_of
+from penncloud.platform.i18n.locales import choose_locale
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import reader_zone
+
+# Scripts get the plural form of each number below this, see `static/js/i18n.js`.
+_PLURALS: Final = 200
+
+
+def locale_of(request: WebRequest) -> Locale:
+    """Return what the user has chosen, or else the browser."""
+    accepted = (request.getHeader(b"accept-language") or b"").decode("latin-1")
+    if request.session is None:
+        return choose_locale(accepted)
+    person = request.session.person
+    return choose_locale(accepted, person.language, person.region)
+
+
+def reader() -> Hashable:
+    """Return the reader's zone and locale, for the key of anything that is kept in a rendered form."""
+    return reader_zone.get(), reader_locale.get()
+
+
+def translate_message(value: object) -> str:
+    """The `enc_hook` with which msgspec encodes a `Message` for the reader."""
+    if not isinstance(value, str):
+        raise TypeError(f"cannot encode {type(value).__name__}")
+    return translate(value)
+
+
+@cache
+def catalogue_script(language: str) -> bytes:
+    catalogue = catalogue_of(language)
+    forms = {key: catalogue.forms[key] for key in catalogue.script_keys}
+    data = {"forms": forms, "plurals": [catalogue.plural(each) for each in range(_PLURALS)]}
+    return b"globalThis.catalogue = %b;\n" % msgspec.json.encode(data)
+
+
+@cache
+def catalogue_url(language: str) -> str:
+    digest = hashlib.sha256(catalogue_script(language)).hexdigest()[:16]
+    return f"/static/{digest}/languages/{language}.js"

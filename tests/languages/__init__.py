@@ -1,0 +1,1 @@
+"""Tests of the translations, and the tool that collects the texts."""

@@ -1,0 +1,37 @@
+"""Each text for users is marked, is in the catalogues, and is translated."""
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.i18n.catalogues import DIRECTORY, TEMPLATE
+from tests.languages.extraction import ROOT, extract, faults_of, read
+from tests.languages.unmarked import unmarked
+
+# These speak to programs.
+_ENGLISH = ("api", "dav", "nextcloud")
+
+
+def _entries(catalog):
+    return {
+        (x.context, x.id, any(name.endswith(".js") for name, _ in x.locations))
+        for x in catalog
+        if x.id
+    }
+
+
+class CatalogueTests(SynchronousTestCase):
+    def test_texts_are_marked(self):
+        packages = [x for x in (ROOT / "penncloud/web").iterdir() if x.name not in _ENGLISH]
+        self.assertEqual(unmarked(ROOT / "static/js", *packages), [])
+
+    def test_calls_have_literal_texts_and_their_values(self):
+        self.assertEqual(extract()[1], [])
+
+    def test_catalogues_have_the_texts_of_the_source(self):
+        for path in (TEMPLATE, *DIRECTORY.glob("*.po")):
+            different = _entries(read(path)) ^ _entries(extract()[0])
+            self.assertEqual(different, set(), f"run scripts/translations for {path.name}")
+
+    def test_translations_are_complete_and_have_the_same_values(self):
+        self.assertEqual(
+            [fault for x in DIRECTORY.glob("*.po") for fault in faults_of(read(x))], []
+        )
