@@ -32,6 +32,7 @@ from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.locales import Locales
 from penncloud.services.identity.logins.authentication import Authenticator
 from penncloud.services.identity.logins.passkeys import Passkeys
 from penncloud.services.identity.logins.revocation import Revocations
@@ -130,6 +131,7 @@ class Common:
         )
         configured = self.http.sign_up, cluster.quota_bytes
         self.settings = CloudSettings(table, environment, self.migrations, self.audit, configured)
+        self.locales = Locales(self.people, self.settings)
         self.meetings = Meetings(self.settings, environment.entropy)
         self.quotas = Quotas(table, self.features, self.settings)
         self.search = Search(environment, self.features, self.audit)

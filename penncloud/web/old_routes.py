@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.folders import INBOX, TRASH
@@ -86,7 +87,7 @@ class _OldPages(Pages):
         box = "sent" if form.text("box", "") == "sent" else INBOX
         messages = [*form.all("stamp"), *form.all("uid")]
         if len(messages) > _MAX_DELETED or not all(map(_is_valid, messages)):
-            raise WebError(400, "Invalid selection.")
+            raise WebError(400, tr("Invalid selection."))
         for message in messages:
             if found := await self._find(request, box, message):
                 await self._move_to_trash(request, *found)
@@ -99,7 +100,9 @@ class _OldPages(Pages):
     async def _require(self, request: WebRequest, box: str, message: str) -> tuple[str, int]:
         found = await self._find(request, box, message) if _is_valid(message) else None
         if found is None:
-            raise WebError(404, "There is no message at this address. Look for it in its folder.")
+            raise WebError(
+                404, tr("There is no message at this address. Look for it in its folder.")
+            )
         return found
 
     async def _find(self, request: WebRequest, box: str, message: str) -> tuple[str, int] | None:

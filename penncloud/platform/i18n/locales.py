@@ -99,3 +99,13 @@ def find_region(tag: str) -> babel.Locale | None:
                 return found
         parts.pop()
     return None
+
+
+def names_of(language: str) -> tuple[str, str]:
+    """Return the name of a language in that language, and in English."""
+    data = find_region(language)
+    own, english = (
+        (data and data.display_name) or language,
+        (data and data.english_name) or language,
+    )
+    return own[:1].upper() + own[1:], english

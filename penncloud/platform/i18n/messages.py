@@ -82,6 +82,18 @@ class Wording(_Value, frozen=True):
     count: int = 1
     is_sentence: bool = False
 
+    def clipped(self, max_chars: int) -> Wording:
+        """Return the wording with only the beginning of each long value."""
+
+        def clip(value: Value) -> Value:
+            if isinstance(value, Listed):
+                return replace(value, items=tuple(map(clip, value.items)))
+            if isinstance(value, Wording):
+                return value.clipped(max_chars)
+            return value[:max_chars] if isinstance(value, str) else value
+
+        return replace(self, values={name: clip(each) for name, each in self.values.items()})
+
     def message(self) -> Message:
         with speaking(NEUTRAL):
             message = Message(self)

@@ -18,10 +18,11 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import Wording, translate, wording_of
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
-from penncloud.services.formats.times import period_text
+from penncloud.services.formats.times import period_message
 from penncloud.store.table import (
     Table,
 )
@@ -81,6 +82,7 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
     actor: the user who has caused it, if any.
     time: Unix seconds; `Notifications.add` sets it.
     period: lets pages show a time in the zone of the browser, which is not known when the text is written.
+    title_wording, text_wording: `shortened` sets them if it is given messages.
     """
 
     key: str
@@ -91,14 +93,22 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
     actor: str = ""
     time: float = 0.0
     period: Period | None = None
+    title_wording: Wording | None = None
+    text_wording: Wording | None = None
+
+    @property
+    def translated_title(self) -> str:
+        return _line(str(self.title_wording), MAX_TITLE_CHARS) if self.title_wording else self.title
 
     def text_in(self, zone: tzinfo) -> str:
+        """Return the text in the reader's language."""
+        text = _line(str(self.text_wording), MAX_TEXT_CHARS) if self.text_wording else self.text
         if self.period is None:
-            return self.text
+            return text
         start, end = (
             datetime.fromtimestamp(x, zone) for x in (self.period.start_s, self.period.end_s)
         )
-        return self.text.replace(self.period.written, period_text(start, end), 1)
+        return text.replace(self.period.written, translate(period_message(start, end)), 1)
 
     @property
     def source(self) -> str:
@@ -347,11 +357,22 @@ def shortened(notification: Notification) -> Notification:
         _line(notification.title, MAX_TITLE_CHARS),
         _line(notification.text, MAX_TEXT_CHARS),
     )
-    return msgspec.structs.replace(notification, title=title, text=text)
+    return msgspec.structs.replace(
+        notification,
+        title=title,
+        text=text,
+        title_wording=_short_wording(notification.title) or notification.title_wording,
+        text_wording=_short_wording(notification.text) or notification.text_wording,
+    )
+
+
+def _short_wording(text: str) -> Wording | None:
+    wording = wording_of(text)
+    return wording and wording.clipped(2 * MAX_TEXT_CHARS)
 
 
 def _line(text: str, limit: int) -> str:
-    line = " ".join(text.split())
+    line = " ".join(str(text).split())
     return line if len(line) <= limit else line[: limit - 1] + "…"
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, date, datetime, time, tzinfo
 
+from penncloud.platform.i18n import Listed, Message, Moment
+
 
 def utc_time(unix_s: float) -> datetime:
     """Return a time in whole seconds, which msgspec encodes as in 2026-01-31T12:00:00Z."""
@@ -33,6 +35,31 @@ def period_text(start: datetime, end: datetime) -> str:
     if end.date() != start.date():
         return f"{text} \N{EN DASH} {weekday_text(end)}, {end:%H:%M}"
     return text if end == start else f"{text}\N{EN DASH}{end:%H:%M}"
+
+
+def local_message(unix_s: float, zone: tzinfo) -> Message:
+    """Return `local_text` as a message, which a reader gets in the format of the region."""
+    text, _, zone_name = local_text(unix_s, zone).rpartition(" ")
+    return Listed.of(
+        (Moment(datetime.fromisoformat(text.zfill(16)), "yMMMdjm", text), zone_name), " "
+    )
+
+
+def day_message(day: date, skeleton: str = "yMMMd", neutral: str = "") -> Message:
+    """Like `local_message`, for a day. Its English text is `neutral`, or else YYYY-MM-DD."""
+    start = datetime(day.year, day.month, day.day)
+    return Listed.of([Moment(start, skeleton, neutral or start.date().isoformat())])
+
+
+def period_message(start: datetime, end: datetime) -> Message:
+    """Like `local_message`, for `period_text`."""
+    first, last = (
+        Moment(x.replace(tzinfo=None), "yMMMEdjm", period_text(x, x)) for x in (start, end)
+    )
+    if end.date() != start.date():
+        return Listed.of((first, last), " \N{EN DASH} ")
+    clock = Moment(last.time, "jm", f"{end:%H:%M}")
+    return Listed.of([first] if end == start else [first, clock], "\N{EN DASH}")
 
 
 def end_of_day(day: date, zone: tzinfo) -> float:

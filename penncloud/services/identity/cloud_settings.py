@@ -14,6 +14,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
 from penncloud.services.identity.meeting_address import parse_meeting_service
+from penncloud.services.identity.profiles import check_language
 from penncloud.store.table import SubOperation, Table, Unavailable
 
 SETTINGS_ROW: Final = RowKind(
@@ -32,11 +33,13 @@ class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
     """Where a setting is null, the configuration applies. A quota of 0 is no limit.
 
     `meeting_service` is the address to which the names of rooms are appended, and missing if there is none.
+    `language` is that of mail to outsiders, such as `de`, and missing if none was chosen.
     """
 
     sign_up: SignUp | None
     default_quota_bytes: int | None
     meeting_service: str = ""
+    language: str = ""
 
 
 class _AccountSettings(msgspec.Struct, frozen=True):
@@ -51,12 +54,14 @@ _SETTINGS: Final = SETTINGS_ROW.column(
 _MEETING_SERVICE: Final = SETTINGS_ROW.column(
     "meeting-service", TEXT, "the address of the service for calls"
 )
+_LANGUAGE: Final = SETTINGS_ROW.column("language", TEXT, "the language of mail to outsiders")
 
 
 class SettingChanges(TypedDict, total=False):
     sign_up: SignUp | None
     default_quota_bytes: int | None
     meeting_service: str | None  # as it was typed
+    language: str | None
 
 
 class CloudSettings:
@@ -96,6 +101,10 @@ class CloudSettings:
         """Whether a meeting service is named, according to the last `refresh`."""
         return bool(self._kept and self._kept.meeting_service)
 
+    async def language(self) -> str:
+        await self.refresh()
+        return self._kept.language if self._kept else ""
+
     async def default_quota_bytes(self) -> int:
         await self.refresh()
         quota = (self._kept or await self.stored()).default_quota_bytes
@@ -116,9 +125,11 @@ class CloudSettings:
 
     @retry_on_conflict
     async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
-        """Change some settings. Raises UpgradePending and BadMeetingService."""
+        """Change some settings. Raises UpgradePending, BadMeetingService, and BadProfile for a language."""
         if "meeting_service" in changes:
             changes["meeting_service"] = parse_meeting_service(changes["meeting_service"] or "")
+        if "language" in changes:
+            changes["language"] = check_language(changes["language"] or "")
         old, operations = await self._read()
         new = msgspec.structs.replace(old, **changes)
         if new != old:
@@ -128,6 +139,8 @@ class CloudSettings:
                 operations.append(_SETTINGS.put(accounts))
             if new.meeting_service != old.meeting_service:
                 operations.append(_MEETING_SERVICE.put(new.meeting_service))
+            if new.language != old.language:
+                operations.append(_LANGUAGE.put(new.language))
             await self._row.mutate(operations)
             self._kept = new
             await self._audit.record(actor, "change settings", _describe(old, new))
@@ -136,11 +149,16 @@ class CloudSettings:
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, list[SubOperation]]:
         """Return the settings, and the conditions that they are unchanged."""
         row = self._row.with_deadline(deadline_s)
-        slot, service = await row.read_many((_SETTINGS, _MEETING_SERVICE))
+        slot, service, language = await row.read_many((_SETTINGS, _MEETING_SERVICE, _LANGUAGE))
         accounts = slot.value_or(_AccountSettings())
-        self._kept = Settings(accounts.sign_up, accounts.default_quota_bytes, service.value_or(""))
+        self._kept = Settings(
+            accounts.sign_up,
+            accounts.default_quota_bytes,
+            service.value_or(""),
+            language.value_or(""),
+        )
         self._read_at, self._is_available = self._now(), True
-        return self._kept, [slot.if_unchanged(), service.if_unchanged()]
+        return self._kept, [slot.if_unchanged(), service.if_unchanged(), language.if_unchanged()]
 
 
 def _describe(old: Settings, settings: Settings) -> str:
@@ -149,4 +167,6 @@ def _describe(old: Settings, settings: Settings) -> str:
     text = f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
     if settings.meeting_service != old.meeting_service:
         text += f", meeting service: {settings.meeting_service or 'none'}"
+    if settings.language != old.language:
+        text += f", language: {settings.language or 'default'}"
     return text

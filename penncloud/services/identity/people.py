@@ -24,6 +24,7 @@ import msgspec
 from attrs import frozen
 from msgspec import UNSET, UnsetType
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.migrations import Migration, Migrations
@@ -48,6 +49,8 @@ from penncloud.services.identity.profiles import (
     Photo,
     ProfileChange,
     check_full_name,
+    check_language,
+    check_region,
     check_time_zone,
     directory_columns,
     is_match,
@@ -148,6 +151,10 @@ class People:
             fields["full_name"] = check_full_name(change.full_name)
         if change.time_zone is not UNSET:
             fields["time_zone"] = check_time_zone(change.time_zone)
+        if change.language is not UNSET:
+            fields["language"] = check_language(change.language)
+        if change.region is not UNSET:
+            fields["region"] = check_region(change.region)
         if isinstance(photo := change.photo, Photo):
             fields["photo"] = hashlib.sha256(photo.small + photo.large).hexdigest()[:16]
             more = [_SMALL_PHOTO.put(photo.small), _LARGE_PHOTO.put(photo.large)]
@@ -155,6 +162,11 @@ class People:
             fields["photo"] = ""
             more = [_SMALL_PHOTO.delete(), _LARGE_PHOTO.delete()]
         return await self._change(name, fields, *more)
+
+    async def note_browser(self, name: str, languages: str, zone: str) -> None:
+        """Remember the settings of a user's browser, if that is possible now."""
+        with suppress(PennCloudError):
+            await self._change(name, {"browser_languages": languages, "browser_zone": zone})
 
     @retry_on_conflict
     async def _change(self, name: str, changes: dict[str, str], *more: SubOperation) -> Person:

@@ -16,6 +16,9 @@ import regex
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n.catalogues import languages
+from penncloud.platform.i18n.locales import find_language, find_region, names_of
 from penncloud.services.base.records import MARK, TEXT, Column, RowKind, json_of
 from penncloud.services.formats.folding import UNSPACED, fold
 from penncloud.services.identity.rows import USER_ROWS
@@ -59,6 +62,9 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
     # These are tags such as `de` and `de-CH`. Without them, pages use those of the browser.
     language: str = ""
     region: str = ""
+    # Those of the last browser, for mail and push messages. The first has the form of Accept-Language.
+    browser_languages: str = ""
+    browser_zone: str = ""
 
     @property
     def label(self) -> str:
@@ -67,8 +73,8 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def zone(self) -> tzinfo:
-        """The zone for times in text for the person: the chosen one, or UTC."""
-        return find_zone(self.time_zone) or UTC
+        """The zone for times in text for the person: the chosen one, that of the last browser, or UTC."""
+        return find_zone(self.time_zone or self.browser_zone) or UTC
 
 
 def _named(person: Person, name: str) -> Person:
@@ -77,7 +83,7 @@ def _named(person: Person, name: str) -> Person:
 
 _PERSON: Final = json_of(Person, stored=lambda person: _named(person, ""))
 PROFILE: Final = USER_ROWS.column(
-    "profile", _PERSON, "full name, time zone and the id of the photo"
+    "profile", _PERSON, "full name, time zone, language and the id of the photo"
 )
 
 DIRECTORY_ROW: Final = RowKind(
@@ -116,6 +122,8 @@ class ProfileChange(msgspec.Struct, frozen=True):
     full_name: str | UnsetType = UNSET
     time_zone: str | UnsetType = UNSET
     photo: Photo | UnsetType | None = UNSET
+    language: str | UnsetType = UNSET
+    region: str | UnsetType = UNSET
 
 
 class Persons(dict[str, Person]):
@@ -178,6 +186,30 @@ def check_time_zone(text: str) -> str:
             "choose the one with your time, such as Europe/Berlin or America/New_York"
         )
     return max(cities, key=len)
+
+
+def check_language(text: str) -> str:
+    """Return one of the `languages` for its tag or its name. It can be empty. Raises BadProfile."""
+    names = {fold(name): tag for tag in languages() for name in names_of(tag)}
+    typed = text.strip()[:100]
+    found = names.get(fold(typed)) or find_language(typed.partition(".")[0])
+    if typed and not found:
+        choices = Listed.of(languages(), "or")
+        raise BadProfile(
+            tr("“{text}” is not one of the languages {tags}", text=typed, tags=choices)
+        )
+    return found or ""
+
+
+def check_region(text: str) -> str:
+    """Return a tag such as de-CH, also for de_CH.UTF-8. It can be empty. Raises BadProfile."""
+    typed = text.strip()[:100]
+    tag = typed.partition(".")[0].replace("_", "-").lower()
+    found = str(find_region(tag) or "").replace("_", "-")
+    # "CA" alone would be taken for Catalan.
+    if typed and ("-" not in tag or not set(tag.split("-")) <= set(found.lower().split("-"))):
+        raise BadProfile(tr("“{text}” is not a region such as en-GB or de-CH", text=typed))
+    return found
 
 
 def words_of(text: str) -> list[str]:

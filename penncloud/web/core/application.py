@@ -26,7 +26,7 @@ from twisted.python.failure import Failure
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import NEUTRAL, reader_locale, speaking
+from penncloud.platform.i18n import NEUTRAL, reader_locale, speaking, tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.sessions import Session
@@ -220,7 +220,7 @@ class Application(Klein):
         if route.access != "public" and request.session is None:
             raise self._login_required(request)
         if route.access == "admin" and not request.login.is_admin:
-            raise WebError(403, "Only administrators can see this page.")
+            raise WebError(403, tr("Only administrators can see this page."))
         self._hold_login(route, request, has_password=has_password)
         body = request.body
         may_grow = body.length is None and not body.is_complete
@@ -245,7 +245,7 @@ class Application(Klein):
 
     async def _confirm_session(self, session: Session) -> None:
         if not await self._context.cloud.sessions.exists(session):
-            raise WebError(401, "Please log in.")
+            raise WebError(401, tr("Please log in."))
 
     def _slots_for(self, route: Route, request: WebRequest) -> BodySlots:
         size = request.body.length or route.max_body_bytes
@@ -259,13 +259,15 @@ class Application(Klein):
         """Return the account of HTTP Basic authentication (RFC 7617). Raises WebError."""
         challenge = {"www-authenticate": 'Basic realm="PennCloud", charset="UTF-8"'}
         if (credentials := request.basic_credentials) is None:
-            raise WebError(401, "Please log in with your username and an app password.", challenge)
+            raise WebError(
+                401, tr("Please log in with your username and an app password."), challenge
+            )
         authenticator = self._context.cloud.authenticator
         # A transfer does not log in again, because the failed attempts of strangers could end it.
         if earlier := request.password_login:
             account = await authenticator.account_if_valid(earlier, request.client_address)
             if account is None:
-                raise WebError(401, "Please log in again.", challenge)
+                raise WebError(401, tr("Please log in again."), challenge)
             return account
         login, password = credentials
         name = self._context.cloud.mail.addresses.user_name(login)
@@ -273,9 +275,9 @@ class Application(Klein):
             found = await authenticator.log_in_program(name, password, request.client_address)
         except TooManyAttempts as error:
             retry = {"retry-after": str(math.ceil(error.wait_s))}
-            raise WebError(429, "Too many failed attempts.", retry) from error
+            raise WebError(429, tr("Too many failed attempts."), retry) from error
         if found is None:
-            raise WebError(401, "Incorrect username or password.", challenge)
+            raise WebError(401, tr("Incorrect username or password."), challenge)
         request.password_login = found
         return found.account
 
@@ -301,11 +303,11 @@ class Application(Klein):
 
     def _login_required(self, request: WebRequest) -> WebError:
         if not request.wants_page:
-            return WebError(401, "Please log in.")
+            return WebError(401, tr("Please log in."))
         target = "/login"
         if request.method in SAFE_METHODS and request.uri != b"/":
             target += "?next=" + quote(request.uri.decode("ascii", "replace"), safe="")
-        return WebError(303, "Please log in.", {"location": target})
+        return WebError(303, tr("Please log in."), {"location": target})
 
     def _complete(self, request: WebRequest, result: Any) -> bytes | None:
         """Set the headers of a response whose body is `result`."""
@@ -380,26 +382,26 @@ class Application(Klein):
             case InvalidRequest():
                 # For example, an id in a form is too long for a column.
                 self.log.warn("the store has rejected a request: {error}", error=str(error))
-                return WebError(400, "Invalid request.")
+                return WebError(400, tr("Invalid request."))
             case BodyTooLarge():
-                return WebError(413, "The request is too large.")
+                return WebError(413, tr("The request is too large."))
             case TooSlow():
-                return WebError(408, "The connection is too slow.")
+                return WebError(408, tr("The connection is too slow."))
             case TooManyAttempts():
                 retry = {"retry-after": str(math.ceil(error.wait_s))}
                 return WebError(429, error.advice or wait_text(error), retry)
             case TooManyBodies():
                 return WebError(
                     503,
-                    "Too many uploads at the same time. Please try again.",
+                    tr("Too many uploads at the same time. Please try again."),
                     {"retry-after": str(_UPLOAD_RETRY_S)},
                 )
             case NotFound():
-                return WebError(404, "There is no page at this address.")
+                return WebError(404, tr("There is no page at this address."))
             case MethodNotAllowed():
                 allowed = ", ".join(sorted(error.valid_methods or ()))
                 return WebError(
-                    405, "This address does not support that method.", {"allow": allowed}
+                    405, tr("This address does not support that method."), {"allow": allowed}
                 )
             case HTTPException():
                 return WebError(error.code or 400, error.description or "Bad request.")
@@ -409,18 +411,23 @@ class Application(Klein):
                 self.log.warn("responded with status 507: {error}", error=str(error))
                 return WebError(
                     507,
-                    "The storage is full. Delete files or mails that are not needed, and try again after a"
-                    " quarter of an hour, or ask the administrator for more space.",
+                    tr(
+                        "The storage is full. Delete files or mails that are not needed, and try again after "
+                        "a quarter of an hour, or ask the administrator for more space."
+                    ),
                 )
             case PennCloudError() if error.retryable:
                 self.log.warn("responded with status 503: {error}", error=str(error))
                 return WebError(
                     503,
-                    "PennCloud is temporarily unavailable. Nothing was lost. Please try again in a moment.",
+                    tr(
+                        "PennCloud is temporarily unavailable. Nothing was lost. Please try again in a "
+                        "moment."
+                    ),
                     {"retry-after": str(_STORE_RETRY_S)},
                 )
         self.log.failure("a request failed", failure)
-        return WebError(500, "Something went wrong. The error was logged.")
+        return WebError(500, tr("Something went wrong. The error was logged."))
 
 
 def json_response(request: WebRequest, value: Any) -> bytes:

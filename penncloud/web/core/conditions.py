@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Protocol
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.http_dates import parse_http_date
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -32,9 +33,9 @@ def check_conditions(request: WebRequest, current: Validators | None) -> None:
         since = request.getHeader("if-unmodified-since")
         is_changed = current is not None and _is_modified_since(since, current.modified) is True
     if is_changed:
-        raise WebError(412, "The file has been changed in the meantime.")
+        raise WebError(412, tr("The file has been changed in the meantime."))
     if request.method not in (b"GET", b"HEAD") and current and _is_known(request, current):
-        raise WebError(412, "The file already exists.")
+        raise WebError(412, tr("The file already exists."))
 
 
 def is_cached(request: WebRequest, current: Validators) -> bool:

@@ -24,7 +24,7 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
-from penncloud.web.core.languages import locale_of
+from penncloud.web.core.languages import locale_of, note_browser
 from penncloud.web.core.link_previews import LinkPreviews
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
@@ -108,6 +108,8 @@ class WebContext:
                 self._templates[ENGLISH], locale.language
             )
         reader_locale.set(locale)
+        if locale.region:
+            note_browser(self.cloud.people, request)
 
     @property
     def environment(self) -> Environment:

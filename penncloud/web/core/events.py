@@ -31,6 +31,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import begin
 from penncloud.services.identity.logins.login_watches import LoginWatches, WatchedLogin
 from penncloud.services.identity.logins.sessions import Session, Sessions
@@ -113,7 +114,7 @@ class Events:
             or len(own) >= MAX_PER_ACCOUNT
             or len(self._streams) >= MAX_STREAMS
         ):
-            raise WebError(429, "Too many live pages are open.", {"retry-after": "5"})
+            raise WebError(429, tr("Too many live pages are open."), {"retry-after": "5"})
         last_id = request.getHeader("last-event-id") or request.query.text("since", "")
         stream = _Stream(
             request,
@@ -142,12 +143,14 @@ class Events:
         for name in filter(None, text.split(",")):
             match = _TOPIC.fullmatch(name)
             if match is None or match[1] not in self._topics:
-                raise WebError(400, "Unknown event topic.")
+                raise WebError(400, tr("Unknown event topic."))
             topics[name] = self._topics[match[1]], match[2] or ""
         if not topics:
-            raise WebError(400, "Unknown event topic.")
+            raise WebError(400, tr("Unknown event topic."))
         if len(topics) > MAX_TOPICS:
-            raise WebError(400, f"A stream of events can have at most {MAX_TOPICS} topics.")
+            raise WebError(
+                400, tr("A stream of events can have at most {limit} topics.", limit=MAX_TOPICS)
+            )
         return topics
 
 

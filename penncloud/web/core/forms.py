@@ -11,6 +11,7 @@ from attrs import frozen
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
+from penncloud.platform.i18n import tr
 from penncloud.web.core.errors import WebError
 
 # Twice the largest selection on a page.
@@ -35,7 +36,7 @@ class Form:
         if values:
             return values[0]
         if default is None:
-            raise WebError(400, f"The field “{name}” is missing.")
+            raise WebError(400, tr("The field “{name}” is missing.", name=name))
         return default
 
     def all(self, name: str) -> list[str]:
@@ -48,11 +49,19 @@ class Form:
             return default
         number = parse_number(value.removeprefix("-"))
         if number is None:
-            raise WebError(400, f"The field “{name}” is not a number.")
+            raise WebError(400, tr("The field “{name}” is not a number.", name=name))
         if value.startswith("-"):
             number = -number
         if not low <= number <= high:
-            raise WebError(400, f"The field “{name}” must be between {low} and {high}.")
+            raise WebError(
+                400,
+                tr(
+                    "The field “{name}” must be between {low} and {high}.",
+                    name=name,
+                    low=low,
+                    high=high,
+                ),
+            )
         return number
 
 
@@ -77,12 +86,12 @@ def parse_number(text: str) -> int | None:
 def parse_form(data: bytes) -> Form:
     """Parse a URL-encoded form. Raises WebError if it is invalid or has more than MAX_FIELDS fields."""
     if data.count(b"&") >= MAX_FIELDS:
-        raise WebError(400, f"A form can have at most {MAX_FIELDS:,} fields.")
+        raise WebError(400, tr("A form can have at most {limit} fields.", limit=f"{MAX_FIELDS:,}"))
     fields: dict[str, list[str]] = {}
     try:
         pairs = parse_qsl(data.decode("ascii"), keep_blank_values=True, errors="strict")
     except ValueError as error:
-        raise WebError(400, "Invalid form data.") from error
+        raise WebError(400, tr("Invalid form data.")) from error
     for name, value in pairs:
         # Browsers send line breaks of text areas as CRLF.
         fields.setdefault(name, []).append(value.replace("\r\n", "\n"))
@@ -118,7 +127,7 @@ class MultipartFormParser:
         kind, options = parse_options_header(content_type.encode())
         boundary = options.get(b"boundary", b"")
         if kind != b"multipart/form-data" or not 0 < len(boundary) <= 200:
-            raise WebError(400, "Expected a form with files.")
+            raise WebError(400, tr("Expected a form with files."))
         self.is_complete = False
         self._events: list[PartEvent] = []
         self._parts = 0
@@ -146,14 +155,16 @@ class MultipartFormParser:
         try:
             self._parser.write(data)
         except FormParserError as error:
-            raise WebError(400, "Invalid form data.") from error
+            raise WebError(400, tr("Invalid form data.")) from error
         events, self._events = self._events, []
         return events
 
     def _on_part_begin(self) -> None:
         self._parts += 1
         if self._parts > MAX_PARTS:
-            raise WebError(413, f"A form can have at most {MAX_PARTS:,} files and fields.")
+            raise WebError(
+                413, tr("A form can have at most {limit} files and fields.", limit=f"{MAX_PARTS:,}")
+            )
         self._header_bytes = 0
         self._disposition = b""
         self._content_type = b""
@@ -167,7 +178,7 @@ class MultipartFormParser:
     def _header_data(self, data: bytes, start: int, end: int) -> bytes:
         self._header_bytes += end - start
         if self._header_bytes > _MAX_HEADER_BYTES:
-            raise WebError(400, "Invalid form data.")
+            raise WebError(400, tr("Invalid form data."))
         return data[start:end]
 
     def _on_header_end(self) -> None:
@@ -206,7 +217,7 @@ def parse_multipart(content_type: str, data: bytes) -> dict[str, list[bytes]]:
         elif isinstance(event, PartData):
             pieces.append(event.data)
     if not parser.is_complete:
-        raise WebError(400, "The form is incomplete.")
+        raise WebError(400, tr("The form is incomplete."))
     return {name: [b"".join(each) for each in values] for name, values in parts.items()}
 
 
@@ -217,4 +228,4 @@ def _decode_name(value: bytes) -> str:
     try:
         return value.decode("utf-8")
     except UnicodeDecodeError as error:
-        raise WebError(400, "A name in the form is not valid UTF-8.") from error
+        raise WebError(400, tr("A name in the form is not valid UTF-8.")) from error

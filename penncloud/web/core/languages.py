@@ -8,12 +8,14 @@ from functools import cache
 from typing import Final
 
 import msgspec
+from twisted.internet.defer import Deferred
 
 from penncloud.platform.i18n import Locale, reader_locale, translate
-from penncloud.platform.i18n.catalogues import catalogue_of
+from penncloud.platform.i18n.catalogues import PSEUDO, catalogue_of
 from penncloud.platform.i18n.locales import choose_locale
+from penncloud.services.identity.people import People
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.time_zones import reader_zone
+from penncloud.web.core.time_zones import browser_zone, reader_zone
 
 # Scripts get the plural form of each number below this, see `static/js/i18n.js`.
 _PLURALS: Final = 200
@@ -21,11 +23,30 @@ _PLURALS: Final = 200
 
 def locale_of(request: WebRequest) -> Locale:
     """Return what the user has chosen, or else the browser."""
-    accepted = (request.getHeader(b"accept-language") or b"").decode("latin-1")
+    accepted = _accepted(request)
     if request.session is None:
         return choose_locale(accepted)
     person = request.session.person
     return choose_locale(accepted, person.language, person.region)
+
+
+def note_browser(people: People, request: WebRequest) -> None:
+    """Remember the browser's settings for mail and push messages. The request does not wait for that.
+
+    Two devices can differ, so only the home page replaces known ones.
+    """
+    person = request.session and request.session.person
+    if not person or (person.browser_languages and person.browser_zone and request.path != b"/"):
+        return
+    language, region = choose_locale(_accepted(request))
+    settings = f"{region},{language}", str(browser_zone(request) or person.browser_zone)
+    is_new = settings != (person.browser_languages, person.browser_zone)
+    if is_new and region and language != PSEUDO and request.wants_page:
+        Deferred.fromCoroutine(people.note_browser(request.login.name, *settings))
+
+
+def _accepted(request: WebRequest) -> str:
+    return (request.getHeader(b"accept-language") or b"").decode("latin-1")
 
 
 def reader() -> Hashable:

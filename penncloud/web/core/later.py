@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import date, datetime, time, timedelta, tzinfo
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
@@ -33,11 +34,11 @@ def later_time(preset: str, typed: str, zone: tzinfo, now: float) -> float:
         chosen = datetime.fromisoformat(typed.strip())
         unix_s = chosen.replace(tzinfo=chosen.tzinfo or zone).timestamp()
     except (ValueError, OverflowError) as error:
-        raise WebError(422, "Choose a date and a time.") from error
+        raise WebError(422, tr("Choose a date and a time.")) from error
     if unix_s <= now:
-        raise WebError(422, "This time has passed. Choose a later one.")
+        raise WebError(422, tr("This time has passed. Choose a later one."))
     if unix_s > now + _MAX_AHEAD_S:
-        raise WebError(422, "Choose a time within a year.")
+        raise WebError(422, tr("Choose a time within a year."))
     return unix_s
 
 

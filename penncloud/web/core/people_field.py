@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
@@ -89,7 +90,9 @@ async def _user_named(context: WebContext, piece: str) -> str:
     named = await context.cloud.people.named(piece)
     if len(named) > 1:
         users = " or ".join(each.name for each in named[:5])
-        raise AmbiguousNames(f"several people are called “{piece[:100]}”; write {users}")
+        raise AmbiguousNames(
+            tr("several people are called “{piece}”; write {users}", piece=piece[:100], users=users)
+        )
     return await _meaning(context, piece, named[0].name) if named else ""
 
 
@@ -104,6 +107,11 @@ async def _meaning(context: WebContext, piece: str, named: str) -> str:
             return named
     if len(names) > 1 and not piece.islower():
         raise AmbiguousNames(
-            f"is “{piece.strip()[:100]}” one person or several? Please write {named} or {', '.join(names)}"
+            tr(
+                "is “{strip}” one person or several? Please write {named} or {names}",
+                strip=piece.strip()[:100],
+                named=named,
+                names=", ".join(names),
+            )
         )
     return ", ".join(names)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, MutableMapping
-from datetime import UTC, datetime
-from functools import cache
+from datetime import UTC, date, datetime, tzinfo
+from functools import cache, lru_cache
 from importlib.resources import files
 from typing import Any, cast
 
@@ -15,11 +15,11 @@ from jinja2 import FunctionLoader, StrictUndefined
 from jinja2.runtime import Context
 from markupsafe import Markup
 
-from penncloud.platform.i18n import Size, reader_locale
+from penncloud.platform.i18n import Locale, Size, reader_locale, speaking, translate
 from penncloud.platform.i18n.catalogues import ENGLISH
-from penncloud.platform.i18n.formats import number_text
+from penncloud.platform.i18n.formats import date_text, number_text
 from penncloud.services.formats.links import linked_html
-from penncloud.services.formats.times import local_text
+from penncloud.services.formats.times import local_message, local_text
 from penncloud.web.core.fragments import Fragments
 from penncloud.web.core.languages import catalogue_url, translate_message
 from penncloud.web.core.time_zones import reader_zone
@@ -66,6 +66,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         iso=iso_time,
         time=time_text,
         day=day_text,
+        date=regional_day,
         notification_text=lambda notification: notification.text_in(reader_zone.get()),
         json=lambda value: msgspec.json.encode(value, enc_hook=translate_message).decode(),
         initials=initials,
@@ -111,7 +112,24 @@ def day_text(unix_s: float) -> str:
 
 def time_text(unix_s: float) -> str:
     """Return a time in the reader's zone, for attributes and for browsers without scripts."""
-    return local_text(unix_s, reader_zone.get())
+    locale, zone = reader_locale.get(), reader_zone.get()
+    return (
+        _regional_time(unix_s // 60 * 60, zone, locale)
+        if locale.region
+        else local_text(unix_s, zone)
+    )
+
+
+@lru_cache(4096)
+def _regional_time(unix_s: float, zone: tzinfo, locale: Locale) -> str:
+    with speaking(locale):
+        return translate(local_message(unix_s, zone))
+
+
+def regional_day(day: date | float) -> str:
+    """Return a day, or that of a Unix time, as the reader's region writes it."""
+    day = day if isinstance(day, date) else date.fromisoformat(day_text(day))
+    return date_text(day, "yMMMd") or day.isoformat()[:10]
 
 
 def _read_template(name: str) -> str | None:

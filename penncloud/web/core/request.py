@@ -33,6 +33,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_head import Fields, Head, field_name
 from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
@@ -145,7 +146,7 @@ class WebRequest(ClientRequest):
         """
         length = self.body.length
         if (length or 0) > limit:
-            raise WebError(413, f"The maximum is {limit:,} bytes.")
+            raise WebError(413, tr("The maximum is {limit} bytes.", limit=f"{limit:,}"))
         channel = self.channel
         self.body = Body(
             self._clock,
@@ -370,7 +371,7 @@ class WebRequest(ClientRequest):
             parts = parse_multipart(self.getHeader("content-type") or "", self.data)
             content = parts.pop(name, [b""])[0]
             if sum(len(each) for values in parts.values() for each in values) > MAX_TEXT_BYTES:
-                raise WebError(413, "The form has too much text.")
+                raise WebError(413, tr("The form has too much text."))
             form = Form(
                 {
                     key: [each.decode("utf-8", "replace").replace("\r\n", "\n") for each in values]
@@ -385,9 +386,9 @@ class WebRequest(ClientRequest):
         try:
             return msgspec.json.decode(self.data, type=kind)
         except RecursionError as error:
-            raise WebError(400, "Invalid request: too many nested values.") from error
+            raise WebError(400, tr("Invalid request: too many nested values.")) from error
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise WebError(400, f"Invalid request: {in_words(error)}") from error
+            raise WebError(400, tr("Invalid request: {error}", error=in_words(error))) from error
 
     @property
     def query(self) -> Form:
@@ -418,7 +419,7 @@ class WebRequest(ClientRequest):
     def login(self) -> Session:
         """The session. Raises WebError if the client has not logged in."""
         if self.session is None:
-            raise WebError(401, "Please log in.")
+            raise WebError(401, tr("Please log in."))
         return self.session
 
     @property
@@ -477,47 +478,47 @@ class WebRequest(ClientRequest):
     def check_csrf(self, token: str) -> None:
         """Raise WebError unless `token` belongs to this client."""
         if not self.csrf or not is_same_token(token, self.csrf):
-            raise WebError(403, "This page is out of date. Please reload it and try again.")
+            raise WebError(403, tr("This page is out of date. Please reload it and try again."))
 
     def check_origin(self) -> None:
         """Raise WebError if the request was sent by a page of another site."""
         origin = self.getHeader(b"origin")
         if origin is not None and not is_same_origin(origin, self.getHeader(b"host") or b""):
-            raise WebError(403, "This request comes from another site.")
+            raise WebError(403, tr("This request comes from another site."))
 
     # Checks of the headers
 
     def check_head(self, host_names: HostNames) -> None:
         """Raise WebError if the headers or the address are invalid."""
         if has_control_character(b"".join(map(b"".join, self.head.fields.values()))):
-            raise WebError(400, "A header contains a control character.")
+            raise WebError(400, tr("A header contains a control character."))
         self._check_host(host_names)
         self._check_path()
         decoded = unquote_to_bytes(self.path)
         try:
             decoded.decode("utf-8")
         except UnicodeDecodeError as error:
-            raise WebError(400, "The address is not valid UTF-8.") from error
+            raise WebError(400, tr("The address is not valid UTF-8.")) from error
         if b"\x00" in decoded:
-            raise WebError(400, "The address contains a NUL character.")
+            raise WebError(400, tr("The address contains a NUL character."))
 
     def _check_path(self) -> None:
         # Servers also have to accept the absolute form (RFC 9112, 3.2.2).
         if self.path.startswith((b"http://", b"https://")):
             authority, slash, rest = self.path.partition(b"://")[2].partition(b"/")
             if authority.lower() != (self.getHeader(b"host") or b"").lower():
-                raise WebError(400, "The address and the Host header differ.")
+                raise WebError(400, tr("The address and the Host header differ."))
             self.path = slash + rest or b"/"
         if not self.path.startswith(b"/"):
-            raise WebError(400, "The address must begin with a slash.")
+            raise WebError(400, tr("The address must begin with a slash."))
 
     def _check_host(self, host_names: HostNames) -> None:
         hosts = self.head.fields.get(b"Host", [])
         name = host_name(hosts[0]) if len(hosts) == 1 else None
         if name is None:
-            raise WebError(400, "Exactly one valid Host header is required.")
+            raise WebError(400, tr("Exactly one valid Host header is required."))
         if name not in host_names and name not in HostNames(self._other_hosts()):
-            raise WebError(421, "This server does not use that host name.")
+            raise WebError(421, tr("This server does not use that host name."))
 
     def _other_hosts(self) -> list[str]:
         """Return the address of the connection, and the name of the balancer."""

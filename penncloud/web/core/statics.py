@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
@@ -90,7 +91,7 @@ class Statics:
         def static(request: WebRequest, version: str, name: str) -> bytes:
             found = self._files.get(name) if version == self.version else None
             if found is None:
-                raise WebError(404, "File not found.")
+                raise WebError(404, tr("File not found."))
             request.setHeader(b"cache-control", _NO_EXPIRY)
             if name == _PDF_WORKER:
                 request.setHeader(b"content-security-policy", _PDF_WORKER_POLICY)
@@ -99,7 +100,7 @@ class Statics:
         @app.route("/static/<version>/languages/<language>.js", access="open")
         def catalogue(request: WebRequest, version: str, language: str) -> bytes:
             if language not in (*languages(), PSEUDO):
-                raise WebError(404, "File not found.")
+                raise WebError(404, tr("File not found."))
             # During an upgrade, the texts of another release are better than none.
             if f"/{version}/" in catalogue_url(language):
                 request.setHeader(b"cache-control", _NO_EXPIRY)

@@ -17,4 +17,8 @@ reader_zone: Final[ContextVar[tzinfo]] = ContextVar("reader_zone", default=UTC)
 def time_zone(request: WebRequest) -> tzinfo:
     """Return the time zone of the user or the browser, or UTC if it is not known."""
     chosen = request.session.person.time_zone if request.session else ""
-    return find_zone(chosen) or find_zone(request.cookie(_COOKIE)) or UTC
+    return find_zone(chosen) or browser_zone(request) or UTC
+
+
+def browser_zone(request: WebRequest) -> tzinfo | None:
+    return find_zone(request.cookie(_COOKIE))

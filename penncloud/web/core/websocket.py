@@ -22,6 +22,7 @@ from wsproto.utilities import LocalProtocolError
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.http_server import ClientChannel
+from penncloud.platform.i18n import tr
 from penncloud.platform.timeouts import Timeout
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -164,11 +165,11 @@ def _handshake_headers(request: WebRequest) -> Headers:
     if "upgrade" not in map(str.strip, options) or any(
         (request.getHeader(name) or "").lower() != value for name, value in _UPGRADE.items()
     ):
-        raise WebError(426, "This address needs a WebSocket.", _UPGRADE)
+        raise WebError(426, tr("This address needs a WebSocket."), _UPGRADE)
     key = request.getHeader("sec-websocket-key") or ""
     form = request.method, request.clientproto, request.body.length
     if form != (b"GET", b"HTTP/1.1", 0) or not _KEY.fullmatch(key):
-        raise WebError(400, "Invalid WebSocket handshake.")
+        raise WebError(400, tr("Invalid WebSocket handshake."))
     request.check_origin()
     headers = {**_UPGRADE, "host": "localhost", "connection": "upgrade", "sec-websocket-key": key}
     return Headers({name: [value] for name, value in headers.items()})
