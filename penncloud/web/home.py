@@ -16,6 +16,7 @@ from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.calendars import EventLists
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.languages import reader
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.files import describe
@@ -44,13 +45,14 @@ class _HomePage(Pages):
     async def show(self, request: WebRequest) -> bytes:
         user, zone, csrf = request.login.name, reader_zone.get(), request.csrf
         day = datetime.fromtimestamp(self._context.environment.now(), zone).date()
+        key = user, reader()
         news, today, mail, files, (checklists, storage) = await self._parts.get_many(
             {
-                ("news", user, zone, csrf): partial(self._news, user, csrf),
-                ("today", user, zone, day): partial(self._today, user, zone, day),
-                ("mail", user, zone): partial(self._mail, user),
-                ("files", user, zone): partial(self._files, user),
-                ("account", user, csrf): partial(self._checklists_and_storage, user, csrf),
+                ("news", key, csrf): partial(self._news, user, csrf),
+                ("today", key, day): partial(self._today, user, zone, day),
+                ("mail", key): partial(self._mail, user),
+                ("files", key): partial(self._files, user),
+                ("account", key, csrf): partial(self._checklists_and_storage, user, csrf),
             }
         )
         return self._context.page(

@@ -1,5 +1,6 @@
 // Hides a checklist of the home page at once, with “Undo”.
 
+import { tr } from "./i18n.js";
 import { request } from "./http.js";
 import { act } from "./notice.js";
 
@@ -20,7 +21,7 @@ for (const checklist of document.querySelectorAll(".checklist")) {
       },
       send: () => post([]),
       undo: () => post([["undo", "yes"]]),
-      text: "Checklist hidden.",
+      text: tr("Checklist hidden."),
     });
   });
 }

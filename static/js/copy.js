@@ -1,5 +1,7 @@
 // Buttons that copy a text (`data-copy`). They are hidden if the browser does not allow it.
 
+import { tr } from "./i18n.js";
+
 const FEEDBACK_MS = 2000;
 
 /** Make the buttons in `root` work. The script does this for those that are in the page when it is loaded. */
@@ -9,7 +11,7 @@ export function activateCopyButtons(root) {
     button.hidden = !navigator.clipboard;
     button.addEventListener("click", async () => {
       await navigator.clipboard.writeText(button.dataset.copy);
-      button.textContent = "Copied";
+      button.textContent = tr("Copied");
       setTimeout(() => (button.textContent = label), FEEDBACK_MS);
     });
   }

@@ -3,6 +3,8 @@
 // A machine without power closes no connection. When the stream of events has gone silent, requests without progress are given
 // up, and those that cannot take effect twice are repeated.
 
+import { tr } from "./i18n.js";
+
 const STALLED_MS = 4_000;
 export const UPLOAD_STALLED_MS = 20_000;
 const BUFFERED_BYTES = 100_000;
@@ -88,8 +90,8 @@ export async function repeating(attempt) {
 export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
   const controller = new AbortController();
   const stall = watchStall(() => {
-    const advice = isRepeatable ? "" : " Please check whether the change was made.";
-    controller.abort(new RequestFailed(0, `The connection was lost.${advice}`));
+    const message = isRepeatable ? tr("The connection was lost.") : tr("The connection was lost. Please check whether the change was made.");
+    controller.abort(new RequestFailed(0, message));
   }, isRepeatable ? STALLED_MS : UNCONFIRMED_MS);
   signal?.addEventListener("abort", () => controller.abort(signal.reason));
   try {
@@ -97,7 +99,7 @@ export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
     return await fetch(url, { ...options, signal: controller.signal });
   } catch (error) {
     const cause = controller.signal.reason ?? error;
-    throw cause instanceof RequestFailed || cause.name === "AbortError" ? cause : new RequestFailed(0, "The server cannot be reached.");
+    throw cause instanceof RequestFailed || cause.name === "AbortError" ? cause : new RequestFailed(0, tr("The server cannot be reached."));
   } finally {
     stall.end();
   }
@@ -126,12 +128,12 @@ export async function requestOnce(url, { method, json, headers = {}, ...options 
   // A request for a page is sent to the login, and any other is refused.
   if (response.status === 401 || (response.redirected && new URL(response.url).pathname === "/login")) {
     location.reload();
-    throw new RequestFailed(401, "Please log in.");
+    throw new RequestFailed(401, tr("Please log in."));
   }
   if (response.ok) {
     return response;
   }
-  let message = `The server responded with status ${response.status}.`;
+  let message = tr("The server responded with status {status}.", { status: response.status });
   try {
     message = (await response.json()).error ?? message;
   } catch {

@@ -26,3 +26,6 @@ export const trn = (text, plural, count, values) => {
   const form = formsOf(text)?.[plurals[count < 100 ? count : 100 + (count % 100)]];
   return filled(form ?? (count === 1 ? text : plural), { count: numberText(count), ...values });
 };
+
+/** Return whether a key belongs to an input method. Safari ends the composition before it reports the Enter that does so. */
+export const isComposing = (event) => event.isComposing || event.keyCode === 229;

@@ -1,5 +1,6 @@
 // Notice with the result of an action, and a button that undoes it.
 
+import { tr } from "./i18n.js";
 import { holdPage } from "./leaving.js";
 import { isTyping } from "./navigation.js";
 
@@ -19,7 +20,7 @@ export function hideNotice() {
   place().replaceChildren();
 }
 
-/** Show `text`. With an `action`, "Undo", z and Ctrl+Z call it. */
+/** Show `text`. With an `action`, tr("Undo"), z and Ctrl+Z call it. */
 export function showNotice(text, action) {
   undo = action && (() => {
     hideNotice();
@@ -28,8 +29,8 @@ export function showNotice(text, action) {
   const message = document.createElement("span");
   message.textContent = text;
   const close = createButton("×", hideNotice);
-  close.setAttribute("aria-label", "Close");
-  place().replaceChildren(message, ...(undo ? [createButton("Undo", undo)] : []), close);
+  close.setAttribute("aria-label", tr("Close"));
+  place().replaceChildren(message, ...(undo ? [createButton(tr("Undo"), undo)] : []), close);
 }
 
 let lastSent = Promise.resolve();
@@ -56,7 +57,7 @@ export function act({ apply, revert, send, text, undo: sendOpposite }) {
     if (isApplied) {
       revert();
     }
-    showNotice(`That did not work. ${error.message}`);
+    showNotice(tr("That did not work. {reason}", { reason: error.message }));
     return false;
   });
   holdPage(isAgreed);

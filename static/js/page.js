@@ -3,6 +3,7 @@
 
 // First, because it deletes the drafts of an earlier user.
 import "./app/app.js";
+import { tr } from "./i18n.js";
 import { reportActivity } from "./activity.js";
 import { onConnection } from "./events.js";
 import { userName } from "./http.js";
@@ -23,7 +24,7 @@ let isConnected = true;
 
 function showConnection(isOnline) {
   banner.hidden = isOnline && isConnected;
-  banner.firstElementChild.textContent = isOnline ? "Connection lost. Reconnecting…" : "You are offline. Reconnecting…";
+  banner.firstElementChild.textContent = isOnline ? tr("Connection lost. Reconnecting…") : tr("You are offline. Reconnecting…");
 }
 
 // A device without a network can still reach a server on itself, so `navigator.onLine` alone shows no banner.

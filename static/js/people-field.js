@@ -3,11 +3,12 @@
 // chips and that text under the name of the input. So it is complete at any moment, also if the server does not answer.
 // Only full names have to become chips first, because forms take usernames and addresses.
 
+import { isComposing } from "./i18n.js";
 import { request } from "./http.js";
 
 const DELAY_MS = 100;
 const MAX_PROBLEMS = 3;
-const SEPARATED = /[,;]\s*$/;
+const SEPARATED = /[,;，；、]\s*$/;
 
 async function load(url, options) {
   const template = document.createElement("template");
@@ -28,8 +29,8 @@ addEventListener("mousedown", () => {
 /** Return a text up to the last comma that ends an entry. In `Lee, Kim <kim@example.org>`, the first one does not. */
 function completePart(text) {
   let end = 0;
-  for (const { 0: piece, index } of text.matchAll(/(?:"(?:[^"\\]|\\.)*"|[^",;])*[,;]\s*/gy)) {
-    if (/[@;]/.test(piece) || !/^\s*\p{Lu}/u.test(piece)) {
+  for (const { 0: piece, index } of text.matchAll(/(?:"(?:[^"\\]|\\.)*"|[^",;，；、])*[,;，；、]\s*/gy)) {
+    if (/[@;＠；、]/.test(piece) || !/^\s*\p{Lu}/u.test(piece)) {
       end = index + piece.length;
     }
   }
@@ -261,7 +262,7 @@ class PeopleField extends HTMLElement {
   }
 
   #pressed(event) {
-    if (event.ctrlKey || event.metaKey || event.isComposing) {
+    if (event.ctrlKey || event.metaKey || isComposing(event)) {
       return;
     }
     const { key } = event;

@@ -1,4 +1,6 @@
-// The checkbox "Select all" of a list. Its label shows how many rows are selected.
+// The checkbox tr("Select all") of a list. Its label shows how many rows are selected.
+
+import { tr, trn } from "./i18n.js";
 
 /** Connect #select-all with the checkboxes `name` in `form`. */
 export function connectSelectAll(form, name) {
@@ -10,7 +12,7 @@ export function connectSelectAll(form, name) {
       const selected = checkboxes().filter((box) => box.checked).length;
       all.checked = selected === checkboxes().length;
       all.indeterminate = selected > 0 && !all.checked;
-      all.nextElementSibling.textContent = selected ? `${selected} selected` : "Select all";
+      all.nextElementSibling.textContent = selected ? trn("{count} selected", "{count} selected", selected) : tr("Select all");
     }
   }
 

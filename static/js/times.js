@@ -1,4 +1,6 @@
-// Times in the user's time zone and the browser's language.
+// Times in the user's time zone and region.
+
+import { region, tr } from "./i18n.js";
 
 const DAY_MS = 24 * 3600 * 1000;
 const YEAR_S = 365 * 24 * 3600;
@@ -10,14 +12,14 @@ const browserZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 function chosenZone() {
   try {
     const timeZone = document.querySelector('meta[name="time-zone"]')?.content || undefined;
-    return timeZone && new Intl.DateTimeFormat(undefined, { timeZone }).resolvedOptions().timeZone;
+    return timeZone && new Intl.DateTimeFormat(region, { timeZone }).resolvedOptions().timeZone;
   } catch {
     return undefined;
   }
 }
 
 const timeZone = chosenZone();
-const format = (options) => new Intl.DateTimeFormat(undefined, { timeZone, ...options });
+const format = (options) => new Intl.DateTimeFormat(region, { timeZone, ...options });
 
 const short = format({ hour: "numeric", minute: "2-digit" });
 const day = format({ day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
@@ -49,15 +51,15 @@ function timeText(date, isShort) {
   return isThisYear ? day.format(date) : withYear.format(date);
 }
 
-/** Return the date as a heading, such as "Today" or "Monday, 3 May". */
+/** Return the date as a heading, such as tr("Today") or "Monday, 3 May". */
 export function dayText(date) {
   const now = new Date();
   const text = dateOnly.format(date);
   if (text === dateOnly.format(now)) {
-    return "Today";
+    return tr("Today");
   }
   if (text === dateOnly.format(now - DAY_MS)) {
-    return "Yesterday";
+    return tr("Yesterday");
   }
   return (yearOnly.format(date) === yearOnly.format(now) ? longDay : longDate).format(date);
 }
@@ -73,7 +75,7 @@ export function showTime(element, date) {
 /** Show a day, or a time without a zone, which is the same on every clock. */
 function showClock(element) {
   const date = new Date(`${element.dateTime.slice(0, 10)}T${element.dateTime.slice(11) || "00:00"}Z`);
-  const inUtc = (options) => new Intl.DateTimeFormat(undefined, { timeZone: "UTC", ...options }).format(date);
+  const inUtc = (options) => new Intl.DateTimeFormat(region, { timeZone: "UTC", ...options }).format(date);
   const isThisYear = inUtc({ year: "numeric" }) === yearOnly.format(new Date());
   const ofDay = isThisYear ? { day: "numeric", month: "short" } : { dateStyle: "medium" };
   element.textContent = inUtc(element.dataset.style === "clock" ? { hour: "numeric", minute: "2-digit" } : ofDay);

@@ -7,7 +7,7 @@ from tests.languages.extraction import ROOT, extract, faults_of, read
 from tests.languages.unmarked import unmarked
 
 # These speak to programs.
-_ENGLISH = ("api", "dav", "nextcloud")
+_ENGLISH = ("api", "dav", "nextcloud", "certificates.py", "core/api.py")
 
 
 def _entries(catalog):
@@ -20,8 +20,9 @@ def _entries(catalog):
 
 class CatalogueTests(SynchronousTestCase):
     def test_texts_are_marked(self):
-        packages = [x for x in (ROOT / "penncloud/web").iterdir() if x.name not in _ENGLISH]
-        self.assertEqual(unmarked(ROOT / "static/js", *packages), [])
+        english = tuple(str(ROOT / "penncloud/web" / each) for each in _ENGLISH)
+        found = unmarked(ROOT / "static/js", ROOT / "penncloud/web")
+        self.assertEqual([each for each in found if not each.startswith(english)], [])
 
     def test_calls_have_literal_texts_and_their_values(self):
         self.assertEqual(extract()[1], [])

@@ -26,8 +26,11 @@ class Number(_Value, frozen=True):
 
     value: int | float
     decimals: int = 0
+    has_commas: bool = False  # between thousands, for a reader without a region
 
     def __str__(self) -> str:
+        if self.has_commas and not reader_locale.get().region:
+            return f"{self.value:,.{self.decimals}f}"
         return number_text(self.value, self.decimals)
 
 

@@ -26,7 +26,7 @@ from twisted.python.failure import Failure
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import NEUTRAL, reader_locale, speaking, tr
+from penncloud.platform.i18n import NEUTRAL, message_of, reader_locale, speaking, tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.sessions import Session
@@ -444,7 +444,7 @@ async def send_download(
         try:
             first = await anext(pieces)
         except TooManyExports as error:
-            raise WebError(429, str(error)) from error
+            raise WebError(429, message_of(error)) from error
         request.setHeader("content-type", content_type)
         request.setHeader("content-disposition", f'attachment; filename="{name}"')
         await request.send(first)

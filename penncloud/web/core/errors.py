@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import as_sentence, message_of
+from penncloud.platform.i18n import as_sentence, message_of, trn
 from penncloud.services.base.throttle import TooManyAttempts
 
 
@@ -51,7 +51,14 @@ def sentence(error: Exception) -> str:
 def wait_text(error: TooManyAttempts) -> str:
     minutes = math.ceil(error.wait_s / 60)
     if minutes > 120:
-        wait = f"{math.ceil(minutes / 60)} hours"
-    else:
-        wait = "1 minute" if minutes == 1 else f"{minutes} minutes"
-    return f"Too many attempts. Please try again in {wait}."
+        hours = math.ceil(minutes / 60)
+        return trn(
+            "Too many attempts. Please try again in {count} hour.",
+            "Too many attempts. Please try again in {count} hours.",
+            hours,
+        )
+    return trn(
+        "Too many attempts. Please try again in {count} minute.",
+        "Too many attempts. Please try again in {count} minutes.",
+        minutes,
+    )

@@ -11,7 +11,7 @@ from attrs import frozen
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Number, tr
 from penncloud.web.core.errors import WebError
 
 # Twice the largest selection on a page.
@@ -86,7 +86,12 @@ def parse_number(text: str) -> int | None:
 def parse_form(data: bytes) -> Form:
     """Parse a URL-encoded form. Raises WebError if it is invalid or has more than MAX_FIELDS fields."""
     if data.count(b"&") >= MAX_FIELDS:
-        raise WebError(400, tr("A form can have at most {limit} fields.", limit=f"{MAX_FIELDS:,}"))
+        raise WebError(
+            400,
+            tr(
+                "A form can have at most {limit} fields.", limit=Number(MAX_FIELDS, has_commas=True)
+            ),
+        )
     fields: dict[str, list[str]] = {}
     try:
         pairs = parse_qsl(data.decode("ascii"), keep_blank_values=True, errors="strict")
@@ -163,7 +168,11 @@ class MultipartFormParser:
         self._parts += 1
         if self._parts > MAX_PARTS:
             raise WebError(
-                413, tr("A form can have at most {limit} files and fields.", limit=f"{MAX_PARTS:,}")
+                413,
+                tr(
+                    "A form can have at most {limit} files and fields.",
+                    limit=Number(MAX_PARTS, has_commas=True),
+                ),
             )
         self._header_bytes = 0
         self._disposition = b""

@@ -6,6 +6,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.rows import Group
@@ -13,7 +14,7 @@ from penncloud.web.core.request import WebRequest
 
 PER_PAGE: Final = 100
 # Confirmations of the list's forms.
-DONE: Final = {"add": "Members added.", "remove": "Member removed."}
+DONE: Final = {"add": tr("Members added."), "remove": tr("Member removed.")}
 
 
 @frozen

@@ -14,7 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Listed, tr
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
@@ -23,6 +23,7 @@ from penncloud.web.core.request import WebRequest
 
 MAX_ENTRIES: Final = 200  # that are checked at a time
 _SEPARATORS: Final = re.compile(r"[,;\t\r\n]")
+_WIDE_SIGNS: Final = str.maketrans("\uff0c\u3001\uff1b\uff20", ",,;@")
 _PART_END: Final = re.compile(r"[;\t\r\n]")
 _LINE_END: Final = re.compile(r"([;\r\n]++)(?!\s{0,100}<)")
 _IN_ADDRESS: Final = re.compile(r'[@"“”„]')
@@ -57,6 +58,7 @@ def chips(
 
 async def with_usernames(context: WebContext, text: str) -> str:
     """Return a list with the username for each full name that a user has. Raises AmbiguousNames."""
+    text = text.translate(_WIDE_SIGNS)
     if len([piece for piece in _SEPARATORS.split(text) if piece.strip()]) > MAX_ENTRIES:
         return text
     if "@" not in text:
@@ -89,9 +91,9 @@ async def _user_named(context: WebContext, piece: str) -> str:
         return ""
     named = await context.cloud.people.named(piece)
     if len(named) > 1:
-        users = " or ".join(each.name for each in named[:5])
+        users = Listed.of((each.name for each in named[:5]), "or")
         raise AmbiguousNames(
-            tr("several people are called “{piece}”; write {users}", piece=piece[:100], users=users)
+            tr("several people are called “{name}”; write {users}", name=piece[:100], users=users)
         )
     return await _meaning(context, piece, named[0].name) if named else ""
 
@@ -108,10 +110,10 @@ async def _meaning(context: WebContext, piece: str, named: str) -> str:
     if len(names) > 1 and not piece.islower():
         raise AmbiguousNames(
             tr(
-                "is “{strip}” one person or several? Please write {named} or {names}",
-                strip=piece.strip()[:100],
-                named=named,
-                names=", ".join(names),
+                "is “{name}” one person or several? Please write {username} or {usernames}",
+                name=piece.strip()[:100],
+                username=named,
+                usernames=", ".join(names),
             )
         )
     return ", ".join(names)

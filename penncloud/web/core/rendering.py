@@ -67,6 +67,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         time=time_text,
         day=day_text,
         date=regional_day,
+        hour=lambda hour: date_text(datetime(2000, 1, 1, hour), "jm") or f"{hour}:00",
         notification_text=lambda notification: notification.text_in(reader_zone.get()),
         json=lambda value: msgspec.json.encode(value, enc_hook=translate_message).decode(),
         initials=initials,

@@ -33,7 +33,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_head import Fields, Head, field_name
 from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Number, tr
 from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
@@ -146,7 +146,9 @@ class WebRequest(ClientRequest):
         """
         length = self.body.length
         if (length or 0) > limit:
-            raise WebError(413, tr("The maximum is {limit} bytes.", limit=f"{limit:,}"))
+            raise WebError(
+                413, tr("The maximum is {limit} bytes.", limit=Number(limit, has_commas=True))
+            )
         channel = self.channel
         self.body = Body(
             self._clock,
