@@ -17,6 +17,13 @@ RUN python3 -m venv /opt/penncloud \
     && /opt/penncloud/bin/pip uninstall --yes pip
 
 FROM system
+# With OFFICE=yes, the viewer shows the pages of office files, and not only their text.
+ARG OFFICE=no
+RUN if [ "$OFFICE" = yes ]; then apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
+        libreoffice-writer-nogui libreoffice-calc-nogui libreoffice-impress-nogui libreoffice-draw-nogui \
+        fonts-liberation2 fonts-crosextra-carlito fonts-crosextra-caladea \
+    && apt-get clean && rm -rf /var/lib/apt/lists/*; fi
 COPY --from=build /opt/penncloud /opt/penncloud
 COPY container/start container/check-health /opt/penncloud/bin/
 # A new volume gets the owner of the directory at which it is mounted.

@@ -16,8 +16,11 @@ from __future__ import annotations
 
 import ctypes
 import errno
+import fcntl
 import os
 import resource
+import socket
+import stat
 import struct
 from collections.abc import Sequence
 from contextlib import suppress
@@ -31,10 +34,17 @@ SYSTEM_CALLS: Final = "landlock_add_rule landlock_create_ruleset landlock_restri
 _TO_COMPUTE: Final = """
     read readv write writev lseek _llseek close fstat fstat64 exit exit_group restart_syscall
     brk mmap mmap2 mremap munmap mprotect futex futex_time64 sched_yield sched_getaffinity
-    rt_sigaction rt_sigprocmask rt_sigreturn sigreturn sigaltstack getpid gettid getrandom getrusage
+    rt_sigprocmask rt_sigreturn sigreturn sigaltstack getpid gettid getrandom getrusage
     clock_gettime clock_gettime64 clock_getres gettimeofday time times sysinfo uname
 """
 _TO_IMPORT: Final = "stat stat64 lstat lstat64 newfstatat fstatat64 statx getdents64 pread64"
+# Landlock checks the paths of those that change something. It would not check chmod, chown or utimes.
+_TO_USE_FILES: Final = """
+    access faccessat faccessat2 readlink readlinkat getcwd statfs statfs64 fstatfs fstatfs64
+    pwrite64 ftruncate ftruncate64 fsync fdatasync rename renameat unlink unlinkat rmdir
+    dup dup2 dup3 pipe pipe2 eventfd2 poll ppoll ppoll_time64 nanosleep clock_nanosleep clock_nanosleep_time64
+    getuid geteuid getgid getegid getuid32 geteuid32 getgid32 getegid32
+"""
 _WRITING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
 
 # From linux/prctl.h, linux/sched.h, linux/seccomp.h and seccomp.h.
@@ -48,7 +58,9 @@ _ALL_BITS: Final = 0xFFFF_FFFF
 # From linux/landlock.h. The first version knows 13 rights to files, and later ones add to them.
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 _ASK_VERSION, _PATH_BENEATH = 1, 1
-_READ_FILES_AND_FOLDERS: Final = 0b1100
+_READ_FILE, _READ_FILES_AND_FOLDERS = 0b100, 0b1100
+# Also writing, truncating, making, moving and removing them, but no links, devices, sockets or programs.
+_USE_FILES_AND_FOLDERS: Final = 0b110_0001_1011_1110
 _FILE_RIGHTS_BY_VERSION: Final = (13, 14, 15, 15, 16)
 _TCP_SINCE, _SCOPES_SINCE = 4, 6
 
@@ -76,8 +88,19 @@ def confine(readable: Sequence[str] = (), *, needs_threads: bool = False) -> Non
     apply_seccomp(may_import=bool(readable), needs_threads=needs_threads)
 
 
-def apply_landlock(readable: Sequence[str]) -> None:
-    """Forbid all use of files but reading below `readable`. Newer kernels also forbid TCP and signals."""
+def confine_libreoffice(scratch: str, readable: Sequence[str]) -> None:
+    """Like `confine`, for LibreOffice, which needs threads, and files of its own below `scratch`.
+
+    Neither mechanism is enough for that alone. Raises OSError, also if one is missing.
+    """
+    if missing := missing_mechanisms():
+        raise OSError(errno.ENOSYS, f"cannot confine the process without {' and '.join(missing)}")
+    apply_landlock(readable, writable=(scratch,))
+    apply_seccomp(may_import=True, needs_threads=True, for_libreoffice=True)
+
+
+def apply_landlock(readable: Sequence[str], writable: Sequence[str] = ()) -> None:
+    """Forbid all use of files outside of these paths. Newer kernels also forbid TCP and signals."""
     version = _landlock_version()
     if version <= 0:
         return
@@ -86,24 +109,29 @@ def apply_landlock(readable: Sequence[str]) -> None:
     scopes = 0b11 if version >= _SCOPES_SINCE else 0
     handled = struct.pack("=QQQ", files, tcp, scopes)
     ruleset = _check(_call("syscall", _CREATE_RULESET, handled, len(handled), 0))
-    for path in readable:
-        directory = os.open(path, os.O_PATH | os.O_DIRECTORY)
-        rule = struct.pack("=Qi", _READ_FILES_AND_FOLDERS, directory)
+    for path in (*readable, *writable):
+        opened = os.open(path, os.O_PATH)
+        rights = _USE_FILES_AND_FOLDERS if path in writable else _READ_FILES_AND_FOLDERS
+        if not stat.S_ISDIR(os.fstat(opened).st_mode):
+            rights = _READ_FILE
+        rule = struct.pack("=Qi", rights & files, opened)
         _check(_call("syscall", _ADD_RULE, ruleset, _PATH_BENEATH, rule, 0))
-        os.close(directory)
+        os.close(opened)
     _check(_call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
     _check(_call("syscall", _RESTRICT_SELF, ruleset, 0))
     os.close(ruleset)
 
 
-def apply_seccomp(*, may_import: bool, needs_threads: bool = False) -> None:
-    """Let system calls fail with EPERM, except those to compute and, if allowed, to import."""
+def apply_seccomp(
+    *, may_import: bool, needs_threads: bool = False, for_libreoffice: bool = False
+) -> None:
+    """Let system calls fail with EPERM, except those to compute and, if allowed, to import or convert."""
     library = _seccomp_library()
     if library is None:
         return
     rules = ctypes.c_void_p(library.seccomp_init(_ERRNO | errno.EPERM))
 
-    def allow(names: str, *conditions: tuple[int, int, int]) -> None:
+    def allow(names: str, *conditions: tuple[int, int, int], action: int = _ALLOW) -> None:
         """A condition has the position of an argument, a mask, and the value of those bits."""
         packed = b"".join(
             struct.pack("=IIQQ", at, _MASKED_EQUAL, *bits) for at, *bits in conditions
@@ -111,11 +139,13 @@ def apply_seccomp(*, may_import: bool, needs_threads: bool = False) -> None:
         for name in names.split():
             if (number := library.seccomp_syscall_resolve_name(name.encode())) >= 0:
                 _check(
-                    library.seccomp_rule_add_array(rules, _ALLOW, number, len(conditions), packed)
+                    library.seccomp_rule_add_array(rules, action, number, len(conditions), packed)
                 )
 
     own_process = (0, _ALL_BITS, 0)
     allow(_TO_COMPUTE)
+    if not for_libreoffice:  # It would catch the signals of crashes and limits.
+        allow("rt_sigaction")
     allow("madvise", (2, _ALL_BITS & ~31, 0))  # from 100 on, root could take memory offline
     allow("prlimit64", own_process, (1, _ALL_BITS, resource.RLIMIT_CPU))
     if needs_threads:
@@ -128,9 +158,26 @@ def apply_seccomp(*, may_import: bool, needs_threads: bool = False) -> None:
         allow(f"{_TO_IMPORT} {SYSTEM_CALLS}")
         allow("open", (1, _WRITING_FLAGS, 0))
         allow("openat", (2, _WRITING_FLAGS, 0))
-        allow("prlimit64", own_process)
         for option in (_PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS):
             allow("prctl", (0, _ALL_BITS, option))
+    if for_libreoffice:
+        allow(_TO_USE_FILES)
+        # LibreOffice starts only if it can listen for other instances. It gets a socket that it cannot
+        # connect, and the error number 0 lets these two calls succeed without being executed.
+        allow("socket", (0, _ALL_BITS, socket.AF_UNIX), (1, 0xF, socket.SOCK_STREAM))
+        allow("bind listen", action=_ERRNO)
+        # Not O_RDONLY with O_TRUNC, which Landlock takes for reading before Linux 6.2.
+        for access in (os.O_WRONLY, os.O_RDWR):
+            allow("open", (1, os.O_ACCMODE, access))
+            allow("openat", (2, os.O_ACCMODE, access))
+        # The owner has to be able to measure and remove a directory.
+        allow("mkdir", (1, 0o700, 0o700))
+        allow("mkdirat", (2, 0o700, 0o700))
+        for command in (fcntl.F_GETFD, fcntl.F_SETFD, fcntl.F_GETFL, fcntl.F_SETFL):
+            allow("fcntl fcntl64", (1, _ALL_BITS, command))
+        allow("prlimit64", own_process, (2, 2**64 - 1, 0))  # only to read the limits
+    elif may_import:
+        allow("prlimit64", own_process)
     _check(library.seccomp_load(rules))
 
 

@@ -30,6 +30,7 @@ from penncloud.services.cluster.admin import Administration, ServerControl, Stop
 from penncloud.services.cluster.cell_browser import CellBrowser, RawCells
 from penncloud.services.cluster.certificates import public_names
 from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
+from penncloud.services.previews.libreoffice import COMPONENTS, find_installation
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
@@ -130,6 +131,7 @@ class SiteServer:
         self._local_servers = environment.local_servers
         self._role = role
         _report_confinement(registry)
+        _report_libreoffice(registry)
         statics = Statics(static_dir())
         cloud = Cloud(
             backend.table,
@@ -237,3 +239,9 @@ def _report_confinement(registry: CollectorRegistry) -> None:
     text = "Mechanisms with which the decoders of files cannot be confined here."
     gauge = Gauge("penncloud_http_missing_confinement", text, ["names"], registry=registry)
     gauge.labels(",".join(missing)).set(len(missing))
+
+
+def _report_libreoffice(registry: CollectorRegistry) -> None:
+    text = "Components of LibreOffice that are not installed here."
+    gauge = Gauge("penncloud_http_missing_office_components", text, registry=registry)
+    gauge.set_function(lambda: sum(find_installation(each) is None for each in COMPONENTS))

@@ -10,9 +10,9 @@ GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
 const MAX_PIXELS = 16_000_000;
 const REDRAW_MS = 150;
 
-/** Show the file at `url` in `stage`, and the `tools` for page numbers and the search. Throws if it is damaged. */
-export async function showPdf(stage, url, tools) {
-  const task = getDocument({ url, wasmUrl: `${VENDOR}wasm/`, disableAutoFetch: true });
+/** Show the file with the `url` or `data` of `source` in `stage`, and the `tools` for page numbers and the search. Throws if it is damaged. */
+export async function showPdf(stage, source, tools) {
+  const task = getDocument({ ...source, wasmUrl: `${VENDOR}wasm/`, disableAutoFetch: true });
   const form = stage.querySelector("[data-pdf-password]");
   task.onPassword = (answer, reason) => askForPassword(form, answer, reason === PasswordResponses.INCORRECT_PASSWORD);
   // The size changes when another file is shown, also while this one waits for its password.

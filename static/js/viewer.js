@@ -90,13 +90,43 @@ function forgetNotice() {
 async function showContent() {
   connectNeighbours().catch(() => {});
   const stage = find("stage");
-  if (stage.dataset.pdf) {
-    try {
-      const { showPdf } = await import("./pdf-pages.js");
-      await showPdf(stage, stage.dataset.pdf, stage.parentElement.querySelector("[data-pdf-tools]"));
-    } catch {
-      stage.querySelector("[data-viewer-problem]").hidden = false;
+  if (!stage.dataset.pdf) {
+    return;
+  }
+  const [chosen, url, waiting] = [shown, stage.dataset.pdf, find("waiting")];
+  try {
+    const [{ showPdf }, source] = await Promise.all([import("./pdf-pages.js"), waiting ? fetchConverted(url) : { url }]);
+    if (stage.isConnected) {
+      waiting?.remove();
+      await showPdf(stage, source, stage.parentElement.querySelector("[data-pdf-tools]"));
     }
+  } catch (error) {
+    if (!waiting) {
+      stage.querySelector("[data-viewer-problem]").hidden = false;
+    } else if (stage.isConnected && shown === chosen) {
+      await showTextInstead(error instanceof NotConverted ? error.message : "");
+    }
+  }
+}
+
+class NotConverted extends Error {}
+
+/** Return the pages of an office file. pdf.js could fetch them, but would not tell the server's reason for a failure. */
+async function fetchConverted(url) {
+  const response = await fetch(url, { headers: { accept: "application/json" } });
+  if (!response.ok) {
+    throw new NotConverted((await response.json()).error);
+  }
+  return { data: await response.arrayBuffer() };
+}
+
+async function showTextInstead(reason) {
+  const url = find("text").href;
+  await show(url);
+  const failure = shown === url && find("failure");
+  if (failure) {
+    failure.hidden = false;
+    failure.querySelector("[data-reason]").textContent = reason;
   }
 }
 
@@ -209,7 +239,7 @@ document.addEventListener("click", (event) => {
   } else if (link?.matches("[data-viewer-close]")) {
     event.preventDefault();
     close();
-  } else if (link?.matches("[data-viewer-version]")) {
+  } else if (link?.matches("[data-viewer-version], [data-viewer-pages], [data-viewer-text]")) {
     event.preventDefault();
     change(link.href);
   } else if (event.target.closest("[data-viewer-zoom]") || event.target.matches(".stage > img")) {
@@ -241,7 +271,7 @@ document.addEventListener("keydown", (event) => {
     Escape: !dialog?.open && close, // An open dialog has the event `cancel`.
     z: undoOrZoom,
   }[event.key];
-  const isScrolling = event.key.startsWith("Arrow") && (find("stage")?.matches(".zoomed") || event.target.matches(".sheet, .output"));
+  const isScrolling = event.key.startsWith("Arrow") && (find("stage")?.matches(".zoomed") || event.target.matches(".sheet, .output, table"));
   if (action && !isScrolling) {
     event.preventDefault();
     event.stopPropagation();

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from penncloud.platform import confinement
 from penncloud.services.previews import render_child
+from penncloud.services.previews.libreoffice import find_installation
 
 
 def fork():
@@ -41,6 +42,7 @@ def attempts(folder, port, parent):
         "checkout": Path(__file__).read_bytes,
         "tcp": lambda: socket.socket().connect(address),
         "udp": lambda: socket.socket(type=socket.SOCK_DGRAM).connect(address),
+        "unix": lambda: socket.socket(socket.AF_UNIX).connect(f"\0confined-child-{port}"),
         "fork": fork,
         "import": lambda: __import__("encodings.euc_kr"),
     }
@@ -66,8 +68,13 @@ def main():
     elif how == "seccomp":
         confinement.apply_seccomp(may_import=False)
     elif how != "nothing":
+        path = "/a.py"
+        if how == "pdf":
+            path = str(find_installation("draw"))
+            os.mkdir(Path(folder, "own"))
+            os.chdir(Path(folder, "own"))
         # The real decoder runs, and the calls are tried when it has its result.
-        sys.argv[1:], sys.stdout = [how, "/a.py"], io.TextIOWrapper(Result())
+        sys.argv[1:], sys.stdout = [how, path], io.TextIOWrapper(Result())
         render_child.main()
     try_all()
 

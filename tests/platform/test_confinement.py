@@ -2,6 +2,7 @@ import socket
 import subprocess
 from io import BytesIO
 from pathlib import Path
+from unittest import skipIf
 
 from PIL import Image
 from twisted.trial.unittest import SynchronousTestCase
@@ -10,6 +11,7 @@ from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.python_children import python_command
 from tests.platform.confined_child import attempts
 from tests.processes.cluster import program_environment
+from tests.services.previews.office_files import CANNOT_CONVERT, DRAWING
 
 
 def picture(kind):
@@ -30,7 +32,12 @@ class ConfinementTests(SynchronousTestCase):
         folder.mkdir()
         for name in ("read", "write", "delete", "rename"):
             (folder / name).write_text("scratch")
-        with socket.create_server(("127.0.0.1", 0)) as server:
+        with (
+            socket.create_server(("127.0.0.1", 0)) as server,
+            socket.socket(socket.AF_UNIX) as local,
+        ):
+            local.bind(f"\0confined-child-{server.getsockname()[1]}")
+            local.listen()
             arguments = how, str(folder), str(server.getsockname()[1])
             command = python_command("tests.platform.confined_child", *arguments)
             output = subprocess.check_output(command, input=content, env=program_environment())
@@ -53,6 +60,11 @@ class ConfinementTests(SynchronousTestCase):
     def test_readers_of_documents_can_only_compute(self):
         request = words_request(b"pdf", picture("PDF"))
         self.assertEqual(self.possible_calls("words", request), set())
+        self.assertEqual(self.possible_calls("office", DRAWING), set())
+
+    @skipIf(CANNOT_CONVERT, CANNOT_CONVERT)
+    def test_libreoffice_can_only_read_the_libraries_of_the_system(self):
+        self.assertEqual(self.possible_calls("pdf", DRAWING) - {"import"}, set())
 
     def test_readers_of_texts_can_also_import(self):
         self.assertEqual(self.possible_calls("text", b"x = 1"), {"import"})

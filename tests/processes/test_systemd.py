@@ -19,6 +19,7 @@ from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.user import User
+from tests.services.previews.office_files import CANNOT_CONVERT, DRAWING
 from tests.waiting import PATIENCE_S, wait_until
 
 ROLES = ("coordinator", "storage", "http", "smtp", "lb")
@@ -146,12 +147,16 @@ class SystemdTests(SynchronousTestCase):
         wait_for_pages()
         ann.sign_up("ann's password")
         self.assertEqual("decoded without" in check("new"), bool(confinement.missing_mechanisms()))
+        ann.upload("plan.odg", DRAWING)
+        if not CANNOT_CONVERT:
+            self.assertEqual(ann.get("/files/plan.odg?preview=pdf")[:5], b"%PDF-")
         drop_in = "/etc/systemd/system/penncloud-single.service.d/old.conf"
         machine.write(drop_in, f"[Service]\nSystemCallFilter=~{confinement.SYSTEM_CALLS}\n")
         machine.run("systemctl", "daemon-reload")
         machine.run("systemctl", "restart", "penncloud-single", timeout_s=PATIENCE_S)
         wait_for_pages()
         self.assertIn("decoded without Landlock", check("old"))
+        self.assertIn(b"Only the text is shown", ann.get("/files/plan.odg?preview=1"))
 
     def check_journal(self) -> None:
         """Log entries are JSON objects, and the journal has their priority."""

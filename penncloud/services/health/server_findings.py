@@ -70,6 +70,7 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         _check_versions(complete, own_version),
         *_check_libraries(complete),
         *_check_confinement(complete),
+        *_check_libreoffice(complete),
         *_check_open_files(complete),
     ]
 
@@ -109,6 +110,18 @@ def _check_confinement(reports: Sequence[ServerReport]) -> Iterable[Finding]:
             " libseccomp2. With systemd, run `penncloud install` again, so that the units allow both"
         )
         yield Finding("warn", "decoders", f"files are decoded without {text}", advice)
+
+
+def _check_libreoffice(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    """LibreOffice is optional, so its absence is no warning, and nobody is alerted."""
+    metric = "penncloud_http_missing_office_components"
+    if servers := ", ".join(report.id for report in reports if report.highest(metric)):
+        text = (
+            f"shown only as text on {servers}. For their pages, install LibreOffice there:"
+            " `apt install --no-install-recommends libreoffice-writer-nogui libreoffice-calc-nogui"
+            " libreoffice-impress-nogui libreoffice-draw-nogui`"
+        )
+        yield Finding("ok", "office files", text)
 
 
 def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:

@@ -4,6 +4,8 @@
 - `forking`, `render_parent`: the prepared process from which the children are forked
 - `render_child`: the child process, which has no access to files and little memory and time
 - `images`, `texts`, `tables`, `notebooks`: what it does with images, PDF files and text
+- `libreoffice`, `scratch`: how it converts office files to PDF, in a directory of its own
+- `office_html`, `office_sheets`, `office_packages`: how it shows their text instead
 - `documents`, `office`: how it reads the words of documents for the search
 - `document_reader`: which files have words, and reading several with one process
 - `portraits`: photos for profiles

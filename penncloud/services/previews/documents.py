@@ -32,8 +32,6 @@ _MAX_RESULT_BYTES: Final = 4 * MAX_TEXT_BYTES
 _PIECE_CHARS: Final = 64 * 1024
 _HEAD_BYTES: Final = 1024
 _ZIP: Final = b"PK\x03\x04"
-# The container of Office until 2003. Later versions use it for files with a password.
-_COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0"
 _FLAT_DOCUMENTS: Final = frozenset({"fodt", "fods", "fodp", "fodg"})
 _CHARSET: Final = re.compile(rb"""<meta[^<>]+charset\s*=\s*["']?([\w:.-]+)""", re.IGNORECASE)
 # Exports and logs use single control characters to fill or to separate fields. Binary data has many kinds.
@@ -123,7 +121,7 @@ def _read(extension: str, content: bytes) -> Iterator[str]:
         yield from _read_archive(ZipFile(BytesIO(content)))
     elif _is_pdf(extension, content[:_HEAD_BYTES]):
         yield from _read_pdf(content)
-    elif content.startswith(_COMPOUND_FILE):
+    elif content.startswith(office.COMPOUND_FILE):
         is_encrypted = "EncryptedPackage".encode("utf-16-le") in content
         raise office.Encrypted if is_encrypted else _NoText
     elif content.startswith(b"{\\rtf"):

@@ -23,8 +23,8 @@ _MAX_ERROR_BYTES: Final = 2000
 # A parent that takes longer to kill a child is killed itself, and its children with it.
 KILL_S: Final = 30.0
 _PARENT: Final = "penncloud.services.previews.render_parent"
-# What Python needs to find its modules. Other environment variables can contain secrets.
-_VARIABLES: Final = ("HOME", "PYTHONHOME", "PYTHONPATH", "PYTHONUSERBASE")
+# What Python needs to find its modules and temporary files. Other variables can contain secrets.
+_VARIABLES: Final = ("HOME", "PYTHONHOME", "PYTHONPATH", "PYTHONUSERBASE", "TMPDIR")
 
 
 class Forker:

@@ -15,6 +15,8 @@ from zipfile import ZipFile
 
 from penncloud.services.formats.natural_order import natural_key
 
+# The container of Office until 2003. Later versions use it for files with a password.
+COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0"
 _READ_BYTES: Final = 64 * 1024
 # The parts of Office Open XML (ECMA-376) with text, the main ones first.
 _OFFICE_PARTS: Final = tuple(
@@ -163,7 +165,7 @@ def read_package(archive: ZipFile) -> Iterator[str]:
     Raises Encrypted, and whatever the libraries raise for a damaged file.
     """
     names = {name.lower(): name for name in archive.namelist()}
-    if "encrypted-package" in names or _has_encrypted_parts(archive, names):
+    if is_encrypted(archive):
         raise Encrypted
     if "content.xml" in names:
         for name in _parts(archive, _OPEN_DOCUMENT_PARTS):
@@ -183,7 +185,10 @@ def book_pages(archive: ZipFile) -> list[str]:
     return _parts(archive, _BOOK_PARTS) if "META-INF/container.xml" in archive.namelist() else []
 
 
-def _has_encrypted_parts(archive: ZipFile, names: dict[str, str]) -> bool:
+def is_encrypted(archive: ZipFile) -> bool:
+    names = {name.lower(): name for name in archive.namelist()}
+    if "encrypted-package" in names:
+        return True
     manifest = names.get("meta-inf/manifest.xml")
     return manifest is not None and b"encryption-data" in archive.open(manifest).read(_READ_BYTES)
 

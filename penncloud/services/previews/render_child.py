@@ -5,7 +5,7 @@ one of the codes below, or is ended by a signal other than SIGKILL.
 
 Files can exploit errors in the libraries that decode them. So the process has little memory and processor
 time, and is confined before it decodes. For a text it can still read modules, because each charset and
-programming language has its own.
+programming language has its own. LibreOffice can read its installation, and has a directory to write to.
 
 A frontend of version 0.4 whose installation has been upgraded runs it as `render_child KIND PATH`.
 """
@@ -30,6 +30,7 @@ from penncloud.platform.confinement import confine, missing_mechanisms
 CANNOT_RENDER: Final = 3
 TOO_LARGE: Final = 4
 HAS_PASSWORD: Final = 5
+OLD_FORMAT: Final = 6
 
 # Longer texts are cut.
 MAX_TEXT_BYTES: Final = 1_000_000
@@ -41,12 +42,15 @@ _LEAST_MEMORY_BYTES: Final = 768 * 1024 * 1024
 _MOST_MEMORY_BYTES: Final = 1536 * 1024 * 1024
 _MAX_CPU_S: Final = 5
 _MAX_LONG_CPU_S: Final = 20
+_MAX_CONVERSION_CPU_S: Final = 60
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
 _MODULES: Final = {
     "text": (".texts",),
     "words": (".documents", "encodings.cp437", "encodings.utf_16_le", "pypdfium2"),
     "sizes": (".image_sizes",),
+    "office": (".office_html", "encodings.cp437", "encodings.utf_16_le"),
+    "pdf": (".libreoffice", ".office_packages", "encodings.cp437", "encodings.utf_16_le"),
 }
 _PICTURE_MODULES: Final = (".images", "pillow_heif", "pypdfium2")
 
@@ -63,7 +67,7 @@ def max_text_bytes(name: str) -> int:
 def main() -> None:
     kind, path = sys.argv[1:]
     prepare(kind)
-    limit_resources()
+    limit_resources(kind)
     render_input(kind, path)
 
 
@@ -107,6 +111,11 @@ def render_input(kind: str, path: str) -> NoReturn:
 
         render = image_sizes.measure_all
         confine()
+    elif kind in ("office", "pdf"):
+        from penncloud.services.previews import office, office_packages
+
+        codes |= {office.Encrypted: HAS_PASSWORD, office_packages.OldFormat: OLD_FORMAT}
+        render = _confine_for_conversion(Path(path)) if kind == "pdf" else _confine_for_office()
     else:
         from penncloud.services.previews import images
 
@@ -129,7 +138,38 @@ def render_input(kind: str, path: str) -> NoReturn:
     os._exit(0)
 
 
-def limit_resources() -> None:
+def _confine_for_office() -> Callable[[bytes], bytes]:
+    from penncloud.services.previews import office_html
+
+    _limit_time(_MAX_LONG_CPU_S)
+    confine()
+    return office_html.render
+
+
+def _confine_for_conversion(installation: Path) -> Callable[[bytes], bytes]:
+    from penncloud.services.previews import libreoffice, office_packages
+
+    # What LibreOffice prints must not become a part of the result.
+    result_pipe = os.dup(1)
+    os.dup2(2, 1)
+    program = libreoffice.LibreOffice(installation)
+
+    def convert(content: bytes) -> bytes:
+        # LibreOffice would show any bytes as a text, and does not tell that a file has a password.
+        with contextlib.suppress(office_packages.OldFormat):
+            office_packages.Package(content)
+        try:
+            return program.convert(content)
+        except libreoffice.Failed as error:
+            os.write(2, str(error).encode())
+            os._exit(1)
+        finally:
+            os.dup2(result_pipe, 1)
+
+    return convert
+
+
+def limit_resources(kind: str = "") -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     os.nice(10)
     # If memory is low, the kernel ends this process first.
@@ -140,12 +180,12 @@ def limit_resources() -> None:
         (resource.RLIMIT_CORE, 0),
     ):
         resource.setrlimit(limit, (value, value))
-    _limit_time(_MAX_CPU_S)
+    _limit_time(_MAX_CONVERSION_CPU_S if kind == "pdf" else _MAX_CPU_S)
 
 
 def _limit_time(cpu_s: int) -> None:
     # SIGXCPU at the soft limit tells that the file is the reason. SIGKILL can have others.
-    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_LONG_CPU_S + 1))
+    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, max(cpu_s, _MAX_LONG_CPU_S) + 1))
 
 
 @cache

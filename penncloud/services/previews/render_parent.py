@@ -26,8 +26,10 @@ from contextlib import suppress
 from typing import Final, NoReturn
 
 from penncloud.services.previews import render_child
+from penncloud.services.previews.scratch import Scratch
 
 _MAX_MESSAGE_BYTES: Final = 100
+_MEASURE_S: Final = 0.25
 
 
 class _Parent:
@@ -35,6 +37,8 @@ class _Parent:
         self._requests = requests
         # The status socket of each child by pid. A pid is not reused before `_reap` has removed it.
         self._children: dict[int, int] = {}
+        self._scratches: dict[int, Scratch] = {}
+        self._overfull: set[int] = set()
         self._signals, wakeup = os.pipe2(os.O_NONBLOCK)
         self._watched = {requests.fileno(), self._signals}
         signal.set_wakeup_fd(wakeup)
@@ -47,7 +51,12 @@ class _Parent:
         signal.signal(signal.SIGALRM, lambda *_: self._requests.shutdown(socket.SHUT_RD))
         signal.setitimer(signal.ITIMER_REAL, lifetime_s)
         while self._requests.fileno() in self._watched or self._children:
-            ready, _, _ = select.select(self._watched, (), ())
+            timeout_s = _MEASURE_S if self._scratches else None
+            ready, _, _ = select.select(self._watched, (), (), timeout_s)
+            for pid, scratch in self._scratches.items():
+                if scratch.is_overfull():
+                    self._overfull.add(pid)
+                    os.kill(pid, signal.SIGKILL)
             for pid, status in self._children.items():
                 if status in ready:
                     self._watched.remove(status)
@@ -67,14 +76,20 @@ class _Parent:
         render_child.prepare(kind)
         # A garbage collection in the child would copy the pages of these objects.
         gc.freeze()
+        scratch = None
         try:
+            scratch = Scratch() if kind == "pdf" else None
             pid = os.fork()
         except OSError as error:
+            if scratch:
+                scratch.remove()
             _send(streams[2], f"cannot fork: {error}")
             os.close(status)
         else:
             if not pid:
-                _run_child(kind, streams, own_pid)
+                _run_child(kind, streams, own_pid, scratch)
+            if scratch:
+                self._scratches[pid] = scratch
             self._children[pid] = status
             self._watched.add(status)
         for each in streams:
@@ -86,7 +101,11 @@ class _Parent:
             if has_ended:
                 status = self._children.pop(pid)
                 self._watched.discard(status)
-                _send(status, str(os.waitstatus_to_exitcode(outcome)))
+                if scratch := self._scratches.pop(pid, None):
+                    scratch.remove()
+                code = os.waitstatus_to_exitcode(outcome)
+                _send(status, str(render_child.TOO_LARGE if pid in self._overfull else code))
+                self._overfull.discard(pid)
                 os.close(status)
 
 
@@ -95,7 +114,9 @@ def _send(descriptor: int, text: str) -> None:
         os.write(descriptor, text.encode())
 
 
-def _run_child(kind: str, streams: Sequence[int], parent_pid: int) -> NoReturn:
+def _run_child(
+    kind: str, streams: Sequence[int], parent_pid: int, scratch: Scratch | None
+) -> NoReturn:
     """Render the file on stdin, which follows a line with its path in JSON."""
     try:
         signal.set_wakeup_fd(-1)
@@ -103,7 +124,9 @@ def _run_child(kind: str, streams: Sequence[int], parent_pid: int) -> NoReturn:
             os.dup2(descriptor, standard)
         # With the parent's sockets, a child could receive the files of others.
         os.closerange(len(streams), max(map(int, os.listdir("/proc/self/fd"))) + 1)
-        render_child.limit_resources()
+        render_child.limit_resources(kind)
+        if scratch:
+            os.chdir(scratch.path)
         if os.getppid() == parent_pid:
             render_child.render_input(kind, json.loads(sys.stdin.buffer.readline()))
     except Exception:  # noqa: BLE001 - the frontend reports it

@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import json
 import signal
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from functools import cache
-from typing import Any, ClassVar, Final, Literal
+from pathlib import Path
+from typing import Any, ClassVar, Final, Literal, Protocol
 
+from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.previews.forking import MAX_OUTPUT_BYTES, Child, Forker
-from penncloud.services.previews.render_child import CANNOT_RENDER, HAS_PASSWORD, TOO_LARGE
+from penncloud.services.previews.libreoffice import find_installation
+from penncloud.services.previews.render_child import (
+    CANNOT_RENDER,
+    HAS_PASSWORD,
+    OLD_FORMAT,
+    TOO_LARGE,
+)
 
 # All renderers of a process share one parent.
 _forker_of: Final = cache(Forker)
@@ -21,13 +29,20 @@ _MAX_WAITING: Final = 500
 _MAX_WAITING_PER_CLIENT: Final = 200
 # The child's limit is processor time, which can take much longer on a busy machine.
 _TIMEOUT_S: Final = 60.0
+# Conversions take seconds, so they have a queue of their own, with one process.
+_MAX_CONVERSIONS: Final = 32
+_MAX_CONVERSIONS_PER_CLIENT: Final = 3
+_CONVERSION_TIMEOUT_S: Final = 100.0
 _PROBLEMS: Final = {
     CANNOT_RENDER: "this file is damaged, or its format is not supported",
     TOO_LARGE: "this file is too large for a preview, or damaged",
     HAS_PASSWORD: "this file has a password",
+    OLD_FORMAT: "this file has an older format than its name says",
 }
 
-Kind = Literal["thumbnail", "picture", "inline", "uncropped", "portrait", "text", "words", "sizes"]
+Kind = Literal[
+    "thumbnail", "picture", "inline", "uncropped", "portrait", "text", "words", "sizes", "office"
+]
 
 
 class CannotRender(PennCloudError):
@@ -43,9 +58,26 @@ class RenderingFailed(PennCloudError):
     retryable: ClassVar[bool] = True
 
 
+class PdfCache(Protocol):
+    """Keeps the result of converting one content."""
+
+    async def load(self) -> bytes | None:
+        """Return what has been stored. Raises CannotRender if that is a problem."""
+
+    async def store(self, result: bytes | CannotRender) -> None: ...
+
+
 class Renderer:
-    def __init__(self, reactor: Any) -> None:
+    def __init__(
+        self,
+        reactor: Any,
+        find_libreoffice: Callable[[str], Path | None] = find_installation,
+        find_missing_mechanisms: Callable[[], list[str]] = missing_mechanisms,
+    ) -> None:
         self._reactor = reactor
+        self._find_libreoffice = find_libreoffice
+        self._find_missing_mechanisms = find_missing_mechanisms
+        self._conversions = FairQueue(1, _MAX_CONVERSIONS, _MAX_CONVERSIONS_PER_CLIENT)
         self._queue = FairQueue(_PROCESSES, _MAX_WAITING, _MAX_WAITING_PER_CLIENT)
 
     async def render(
@@ -60,12 +92,57 @@ class Renderer:
         """
         return await self._queue.run(client, client, lambda: self._render(kind, path, content))
 
-    async def _render(self, kind: Kind, path: str, content: AsyncGenerator[bytes, None]) -> bytes:
+    def lack_for_conversion(self, component: str) -> Literal["", "libreoffice", "confinement"]:
+        """Return what this machine lacks to convert the files of a component of LibreOffice."""
+        if self._find_libreoffice(component) is None:
+            return "libreoffice"
+        return "confinement" if self._find_missing_mechanisms() else ""
+
+    async def convert(
+        self,
+        client: str,
+        component: str,
+        content: AsyncGenerator[bytes, None],
+        stored: PdfCache | None = None,
+    ) -> bytes:
+        """Return an office file as PDF. Raises the errors of `render` and of `stored`."""
+        installation = self._find_libreoffice(component)
+        if installation is None:
+            raise RenderingFailed("LibreOffice is not installed")
+
+        async def convert_once() -> bytes:
+            # Several people open a new file at the same time.
+            if stored and (pdf := await stored.load()):
+                return pdf
+            try:
+                pdf = await self._render("pdf", str(installation), content, _CONVERSION_TIMEOUT_S)
+            except CannotRender as error:
+                # Other problems are found quickly, and a newer LibreOffice may not have them.
+                if stored and str(error) == _PROBLEMS[TOO_LARGE]:
+                    await stored.store(error)
+                raise
+            if not pdf.startswith(b"%PDF-"):
+                raise RenderingFailed("the result is not a PDF file")
+            if stored:
+                await stored.store(pdf)
+            return pdf
+
+        if stored and (pdf := await stored.load()):
+            return pdf
+        return await self._conversions.run(client, client, convert_once)
+
+    async def _render(
+        self,
+        kind: str,
+        path: str,
+        content: AsyncGenerator[bytes, None],
+        timeout_s: float = _TIMEOUT_S,
+    ) -> bytes:
         try:
             child = _forker_of(self._reactor).fork(kind)
         except OSError as error:
             raise RenderingFailed(f"cannot start a process: {error}") from error
-        timeout = self._reactor.callLater(_TIMEOUT_S, child.kill)
+        timeout = self._reactor.callLater(timeout_s, child.kill)
         try:
             await child.send(json.dumps(path).encode() + b"\n", content)
             code = await child.wait()
@@ -80,7 +157,7 @@ class Renderer:
 
 
 def _result(child: Child, code: int | None) -> bytes:
-    if len(child.output) > MAX_OUTPUT_BYTES or code == -signal.SIGXCPU:
+    if len(child.output) > MAX_OUTPUT_BYTES or code in (-signal.SIGXCPU, -signal.SIGXFSZ):
         raise CannotRender(_PROBLEMS[TOO_LARGE])
     if code == 0:
         return bytes(child.output)

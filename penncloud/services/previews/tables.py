@@ -13,7 +13,7 @@ from penncloud.services.formats.csv_tables import decode_table, read_rows
 MAX_ROWS: Final = 2000
 MAX_COLUMNS: Final = 100
 MAX_CELLS: Final = 30_000
-_NUMBER: Final = re.compile(r"\s*[-+\u2212]?[$€£]?\s?\d[\d.,'\s]{0,30}[%€]?\s*")
+NUMBER: Final = re.compile(r"\s*[-+\u2212]?[$€£]?\s?\d[\d.,'\s]{0,30}[%€]?\s*")
 
 
 def render_table(content: bytes, *, is_cut: bool = False) -> str:
@@ -50,4 +50,4 @@ def render_table(content: bytes, *, is_cut: bool = False) -> str:
 
 def _has_numbers(rows: list[list[str]], column: int) -> bool:
     cells = [row[column] for row in rows if row[column].strip()]
-    return bool(cells) and all(map(_NUMBER.fullmatch, cells))
+    return bool(cells) and all(map(NUMBER.fullmatch, cells))

@@ -38,7 +38,7 @@ from penncloud.web.core.endpoints import FileBody, FileResponse, Refusal
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import (
-    MAX_TEXT_BYTES,
+    ViewedContent,
     has_thumbnail,
     icon,
     picture_response,
@@ -179,8 +179,11 @@ class _AttachmentRoutes(ChatPages):
         context, contents, entry = self._context, _contents(self._context), _entry(file)
         if query.text("preview", ""):
             described = _describe(file.attachment, access.channel.id)
-            head = contents.read(entry, 0, MAX_TEXT_BYTES)
-            return await viewer_page(context, request, described, access.channel.url(), head)
+            content = ViewedContent.of(context.table, contents, entry)
+            request.rights.hold(
+                partial(open_channel, context.table, access.user, access.channel.id)
+            )
+            return await viewer_page(context, request, described, access.channel.url(), content)
         if not (query.text("inline", "") or query.text("picture", "")):
             await _send(context, access, entry, request, view=bool(query.text("view", "")))
             return None

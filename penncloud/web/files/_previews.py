@@ -6,9 +6,10 @@ The viewer has the address of the file with `?preview=1`. It is a page; scripts 
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing, suppress
-from typing import Any, Final, Literal
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
 from markupsafe import Markup
@@ -16,20 +17,19 @@ from markupsafe import Markup
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import PictureKind, Pictures
-from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.home import Home, share_of
 from penncloud.services.files.tree.entries import Denied, Entry, FileVersion
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.previews import render_child
+from penncloud.services.previews.libreoffice import component_for
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import viewer_kind
 from penncloud.web.files._notes import edit_url
-
-# The most that the viewer reads of any file. Only notebooks need so much.
-MAX_TEXT_BYTES: Final = render_child.MAX_NOTEBOOK_BYTES
+from penncloud.web.files._office import OfficeView, ViewedContent
 
 
 async def requested_preview(
@@ -50,11 +50,15 @@ async def requested_preview(
     query = request.query
     if query.text("preview", ""):
         if isinstance(home, Home):
+            if shared := share_of(entry):
+                request.rights.hold(partial(home.confirm_share, shared))
             return await _page_with_versions(
                 context, request, home, entry, file, folder_url=folder_url
             )
-        content = home.read(entry, 0, render_child.max_text_bytes(entry.name))
-        return await viewer_page(context, request, file, folder_url, content)
+        content = ViewedContent.of(context.table, home, entry)
+        return await viewer_page(
+            context, request, file, folder_url, content, editor=file.get("edit", "")
+        )
     kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
     for kind in kinds:
         if blob_id := query.text(kind, ""):
@@ -94,8 +98,8 @@ async def _page_with_versions(
         request,
         file,
         folder_url,
-        home.read(shown, 0, render_child.max_text_bytes(entry.name)),
-        editor=edit_url(entry.folder, entry.name) if entry.can_change and not version else "",
+        ViewedContent.of(context.table, home, shown),
+        editor="" if version else edit_url(entry.folder, entry.name),
         entry=entry,
         version=version,
         versions=versions[::-1],
@@ -140,50 +144,47 @@ async def viewer_page(
     request: WebRequest,
     file: dict[str, Any],
     folder_url: str,
-    content: AsyncGenerator[bytes, None],
+    content: ViewedContent,
     *,
     editor: str = "",
     **stored: Any,
 ) -> bytes:
-    """Return the page of a file. `content` yields its first bytes, and is read for texts.
+    """Return the page of a file, or with `?preview=pdf` the pages of an office file.
 
-    `editor` is the address at which the user can edit it if it is a text. `stored` has the further values
-    of the template for a file in Files.
+    `editor` is the address at which the user can edit or follow it if it is a text. `stored` has the further
+    values of the template for a file in Files.
     """
-    kind, text = viewer_kind(file["name"]), Markup("")
+    values: dict[str, Any] = {"kind": viewer_kind(file["name"])}
+    if component_for(file["name"]) and file["size"]:
+        view = OfficeView(context.renderer, request, _client(request), file, content)
+        if request.query.text("preview", "") == "pdf":
+            return await view.pdf_response()
+        values = await view.page_values()
     is_notebook = render_child.is_notebook(file["name"])
     max_bytes = render_child.max_text_bytes(file["name"])
     is_cut = file["size"] > max_bytes
-    if kind in ("text", "") and not (is_notebook and is_cut):
+    # Programs also export plain texts under the names of office files.
+    if values["kind"] in ("text", "") and "text" not in values and not (is_notebook and is_cut):
+        values["kind"] = ""
         # The name tells the format, but the address of a mail's attachment does not end with it.
         path = f"{file['url'].rpartition('/')[0]}/{quote(file['name'], safe='')}"
         with suppress(CannotRender):  # It is not a text.
             html = await context.renderer.render(
-                _client(request), "text", path, _head(content, max_bytes)
+                _client(request), "text", path, content.read(max_bytes)
             )
-            text = Markup(html.decode())
-        kind = "text" if text else ""
+            values |= {"kind": "text", "text": Markup(html.decode())}
     return context.page(
         request,
         "files/preview.html",
         file=file,
         folder_url=folder_url,
-        kind=kind,
-        text=text,
         editor=editor,
         is_cut=is_cut,
         is_notebook=is_notebook,
-        **{"entry": None, "version": None, "versions": ()} | stored,
+        **{"entry": None, "version": None, "versions": (), "office": "", "reason": ""}
+        | values
+        | stored,
     )
-
-
-async def _head(content: AsyncGenerator[bytes, None], size: int) -> AsyncGenerator[bytes, None]:
-    async with aclosing(content) as pieces:
-        async for piece in pieces:
-            yield piece[:size]
-            size -= len(piece)
-            if size <= 0:
-                return
 
 
 def _client(request: WebRequest) -> str:

@@ -15,9 +15,10 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import download_type
-from penncloud.web.files import MAX_TEXT_BYTES, icon, viewer_page
+from penncloud.web.files import ViewedContent, icon, viewer_page
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, preview_type
 from penncloud.web.mail._places import place_of
+from penncloud.platform.i18n import tr
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
 _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-inline'"
@@ -38,7 +39,8 @@ class AttachmentPages(MessagePages):
         item = _find(parsed, number)
         part = item.part
         if request.query.text("preview", ""):
-            return await self._viewer(request, f"{place_of(request).url}/{folder_id}/{uid}", item)
+            message_url = f"{place_of(request).url}/{folder_id}/{uid}"
+            return await self._viewer(request, message_url, parsed.message.entry.id, item)
         if request.query.text("picture", ""):
             return await self._picture(request, item, "picture")
         if message_id := request.query.text("thumbnail", ""):
@@ -57,7 +59,9 @@ class AttachmentPages(MessagePages):
         await request.send_large(await self._messages.content(item))
         return None
 
-    async def _viewer(self, request: WebRequest, message_url: str, item: Item) -> bytes:
+    async def _viewer(
+        self, request: WebRequest, message_url: str, message_id: str, item: Item
+    ) -> bytes:
         content, part = await self._messages.content(item), item.part
         name, url = part.download_name, f"{message_url}/attachments/{part.number}"
         file = {
@@ -69,9 +73,8 @@ class AttachmentPages(MessagePages):
             "view": f"{url}?view=1",
             "picture": f"{url}?picture=1",
         }
-        return await viewer_page(
-            self._context, request, file, message_url, _pieces(content[:MAX_TEXT_BYTES])
-        )
+        viewed = ViewedContent(lambda size: _pieces(content[:size]), f"{message_id}-{part.number}")
+        return await viewer_page(self._context, request, file, message_url, viewed)
 
     async def _picture(self, request: WebRequest, item: Item, kind: Kind) -> bytes:
         content = _pieces(await self._messages.content(item))
@@ -81,7 +84,7 @@ class AttachmentPages(MessagePages):
             if kind == "thumbnail":  # The page asks without knowing, and then keeps the icon.
                 request.setResponseCode(204)
                 return b""
-            raise WebError(404, "This attachment cannot be shown.") from error
+            raise WebError(404, tr("This attachment cannot be shown.")) from error
         request.setHeader(b"content-type", b"image/webp")
         return picture
 
@@ -120,7 +123,7 @@ def _find(parsed: ParsedMessage, number: int) -> Item:
     item = parsed.contents.find(number)
     declared = parsed.structure.parts[number : number + 1]
     if item is None or not any(each.is_attachment for each in (item.part, *declared)):
-        raise WebError(404, "The message has no such attachment.")
+        raise WebError(404, tr("The message has no such attachment."))
     return item
 
 

@@ -267,6 +267,14 @@ class ServerTests(SynchronousTestCase):
     def found(self, *reports: ServerReport) -> dict[str, Finding]:
         return {finding.subject: finding for finding in check_servers(reports, "1.0")}
 
+    def test_missing_libreoffice_is_named_without_a_warning(self) -> None:
+        metric = "penncloud_http_missing_office_components"
+        complete = replace(report("a"), samples={metric: 0})
+        self.assertNotIn("office files", self.found(complete))
+        finding = self.found(complete, replace(report("b"), samples={metric: 1}))["office files"]
+        self.assertEqual(finding.level, "ok")
+        self.assertRegex(finding.text, r"on b\. .*apt install .*libreoffice-calc-nogui")
+
     def test_clocks(self) -> None:
         """The level depends on the largest difference, in either direction."""
         good = replace(report("a"), clock_offset_s=0.2)

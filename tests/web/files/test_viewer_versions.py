@@ -66,6 +66,16 @@ class ViewerVersionTests(SharingCase):
         await self.share("unshare", user="bob")
         self.assertNotIn("Draft", (await self.bob.get(url, **HTML)).text)
 
+    async def test_editors_can_edit_a_text_and_readers_follow_it(self) -> None:
+        await self.client.put("a.md", b"# Draft", self.photos)
+        for role, action in (("view", ">Follow live<"), ("edit", ' aria-label="Edit"')):
+            await self.share("share", user="bob", role=role)
+            page = (await self.bob.get("/files/photos/a.md?preview=1")).text
+            self.assertRegex(page, f'href="/file/edit[^"]+"{action}')
+        link = await self.create_link(access="edit")
+        page = (await self.visitor.get(f"{link}/a.md?preview=1")).text
+        self.assertIn(f'href="{link}/a.md?edit=1" aria-label="Edit"', page)
+
     async def test_a_public_link_shows_only_the_current_content(self) -> None:
         url = await self.replace("a.md", b"# Draft", b"# Final")
         picture = await self.replace("a.tiff", image_file((60, 40), "TIFF"), b"new")
@@ -74,7 +84,7 @@ class ViewerVersionTests(SharingCase):
         link = await self.create_link()
         page = (await self.visitor.get(f"{link}/a.md?preview=1&{url.rpartition('&')[2]}")).text
         self.assertIn("<h1>Final</h1>", page)
-        self.assertNotRegex(page, "data-viewer-(version|copy|share)")
+        self.assertNotRegex(page, "data-viewer-(version|copy|share)|edit=1")
         self.assertEqual((await self.visitor.get(f"{link}/a.tiff{query}")).status, 404)
 
     async def test_notebooks_may_be_larger_than_other_texts(self) -> None:

@@ -1,4 +1,4 @@
-"""Thumbnails, and pictures for browsers that cannot decode a format. They are made once and then stored.
+"""Thumbnails, and pictures or PDF for browsers that cannot decode a format. They are made once and stored.
 
 Version 0.3 wrote no reason for a failure, and had lower limits. So its failures are tried again.
 """
@@ -6,10 +6,13 @@ Version 0.3 wrote no reason for a failure, and had lower limits. So its failures
 from __future__ import annotations
 
 import contextlib
+from hashlib import sha256
 from typing import Final, Literal
 
+from msgspec import Struct
+
 from penncloud.services.base.blobs import BLOB_PREVIEWS
-from penncloud.services.base.records import BYTES, TEXT, Row
+from penncloud.services.base.records import BYTES, TEXT, Row, json_of
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.previews.renderer import CannotRender, Renderer
@@ -30,6 +33,16 @@ _PICTURES: Final = {
     )
 }
 PROBLEMS: Final = BLOB_PREVIEWS.columns("KIND-problem", TEXT, "why the column KIND is empty")
+
+
+class _Pdf(Struct, frozen=True):
+    pieces: int
+    sha256: str
+
+
+_PDF: Final = BLOB_PREVIEWS.column("pdf", json_of(_Pdf), "of an office file: its pages as PDF")
+_PDF_PIECES: Final = BLOB_PREVIEWS.columns("pdf/NUMBER", BYTES, "a piece of that PDF file")
+_PIECE_BYTES: Final = 1024 * 1024
 
 
 def picture_size(webp: bytes) -> tuple[int, int]:
@@ -75,3 +88,38 @@ class Pictures:
         # If the disks are full, the picture is made again next time.
         with contextlib.suppress(Unavailable):
             await row.mutate(cells)
+
+
+class StoredPdf:
+    """The `PdfCache` of a blob.
+
+    Two frontends can write different pieces at the same time. The digest then fails, and the next reader
+    converts the file again.
+    """
+
+    def __init__(self, table: Table, blob_id: str) -> None:
+        self._row = BLOB_PREVIEWS.open(table, blob_id)
+
+    async def load(self) -> bytes | None:
+        stored = await self._row.get(_PDF)
+        if stored is None:
+            if problem := await self._row.get(PROBLEMS["pdf"]):
+                raise CannotRender(problem)
+            return None
+        pieces, digest = [], sha256()
+        for number in range(stored.pieces):
+            pieces.append(await self._row.get(_PDF_PIECES[str(number)]) or b"")
+            digest.update(pieces[-1])
+        return b"".join(pieces) if digest.hexdigest() == stored.sha256 else None
+
+    async def store(self, result: bytes | CannotRender) -> None:
+        with contextlib.suppress(Unavailable):
+            if isinstance(result, CannotRender):
+                await self._row.mutate([PROBLEMS["pdf"].put(str(result))])
+                return
+            starts, digest = range(0, len(result), _PIECE_BYTES), sha256()
+            for number, start in enumerate(starts):
+                piece = result[start : start + _PIECE_BYTES]
+                digest.update(piece)
+                await self._row.mutate([_PDF_PIECES[str(number)].put(piece)])
+            await self._row.mutate([_PDF.put(_Pdf(len(starts), digest.hexdigest()))])

@@ -1,0 +1,194 @@
+"""The text of an office file as HTML: paragraphs, slides or sheets. This runs only in `render_child`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from html import escape
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from penncloud.services.previews.office_packages import Package, TooLong
+from penncloud.services.previews.office_sheets import Row, read_sheets
+from penncloud.services.previews.tables import MAX_CELLS, MAX_ROWS, NUMBER
+
+MAX_COLUMNS: Final = 1000
+MAX_HTML_CHARS: Final = 3_000_000
+_TOO_LONG: Final = "This file is too long to be shown in full."
+# About what fits across a printed page, and the least that a column takes of it.
+_PAGE_CHARS, _COLUMN_CHARS = 80, 12
+_HEADING: Final = re.compile(r"title|heading ?([1-9])", re.IGNORECASE)
+_BODIES: Final = ("document", "workbook", "presentation", "text", "spreadsheet", "drawing")
+
+
+def render(content: bytes) -> bytes:
+    """Return HTML without scripts or links. Raises the errors of `Package`.
+
+    A sheet that is wider than a page has the class `wide`.
+    """
+    package = Package(content)
+    # Styles precede the body, and also have elements named `text`.
+    beginning = package.elements(package.main, {"automatic-styles"}, _BODIES)
+    body = next(each.tag for each in beginning if each.tag in _BODIES)
+    is_workbook = body in ("workbook", "spreadsheet")
+    if is_workbook:
+        blocks = _sheets(package)
+    elif package.is_open_document:
+        blocks = _open_document(package, has_slides=body == "presentation")
+    else:
+        blocks = _slides(package) if body == "presentation" else _word_document(package)
+    html, problem = _collect(blocks)
+    note = f'<p class="problem">{problem}</p>' if problem else ""
+    kind = "workbook" if is_workbook else "markdown office"
+    return (note + (html and f'<div class="{kind}">{html}</div>')).encode("utf-8", "replace")
+
+
+def _collect(blocks: Iterator[str]) -> tuple[str, str]:
+    """Return the blocks within the limits, and what the reader has to know about the others."""
+    kept: list[str] = []
+    size = 0
+    try:
+        for block in blocks:
+            size += len(block)
+            if size > MAX_HTML_CHARS:
+                return "".join(kept), _TOO_LONG
+            kept.append(block)
+    except (TooLong, MemoryError):
+        return "".join(kept), _TOO_LONG
+    except Exception:
+        if not size:
+            raise
+        return "".join(kept), "This file is damaged. Only its beginning can be read."
+    return "".join(kept), "" if size else "This file has no text."
+
+
+def _word_document(package: Package) -> Iterator[str]:
+    # The ids of styles are translated, and their names are not.
+    styles = {
+        style.get("styleId", ""): _value(style, "name")
+        for part in package.related(package.main, "styles")
+        for style in package.elements(part, {"style"})
+    }
+    notes = package.related(package.main, "footnotes") + package.related(package.main, "endnotes")
+    for part in (package.main, *notes):
+        for each in package.elements(part, {"p", "tbl"}):
+            style = _value(each, "pPr/pStyle")
+            name = styles.get(style, style)
+            if heading := _HEADING.fullmatch(name):
+                yield _block(package, each, _heading_tag(heading[1] or "1"))
+            else:
+                is_item = _value(each, "pPr/numPr/numId") not in ("", "0") or "List " in name
+                yield _block(package, each, "p", "• " * is_item)
+
+
+def _slides(package: Package) -> Iterator[str]:
+    parts = package.relationships(package.main, "slide")
+    listed = (each.get("r:id", "") for each in package.elements(package.main, {"sldId"}))
+    for number, key in enumerate(filter(None, listed), 1):
+        for each in package.elements(parts[key], {"p", "tbl"}, {"sld"}):
+            if each.get("show") in ("0", "false"):
+                break
+            yield f"<h2>Slide {number}</h2>" if each.tag == "sld" else _block(package, each)
+
+
+def _open_document(package: Package, *, has_slides: bool) -> Iterator[str]:
+    hiding_styles = set()
+    number, is_shown, marker = 0, True, ""
+    for each in package.elements(package.main, {"p", "h", "table", "style"}, {"page", "list-item"}):
+        if each.tag == "style":
+            if each.find("drawing-page-properties[@visibility='hidden']") is not None:
+                hiding_styles.add(each.get("name"))
+        elif each.tag == "page":
+            number, is_shown = number + 1, each.get("style-name") not in hiding_styles
+            if is_shown:
+                yield f"<h2>Slide {number}</h2>" if has_slides else f"<h2>Page {number}</h2>"
+        elif is_shown and each.tag == "h":
+            yield _block(package, each, _heading_tag(each.get("outline-level", "1")))
+        elif is_shown and each.tag != "list-item":
+            yield _block(package, each, "p", marker)
+        marker = "• " * (each.tag == "list-item")
+
+
+def _value(element: Element, path: str) -> str:
+    found = element.find(path)
+    return "" if found is None else found.get("val", "")
+
+
+def _heading_tag(level: str) -> str:
+    # The name of the file is the page's heading of level 1.
+    return f"h{min(max(int(level or 1), 1) + 1, 6)}"
+
+
+def _block(package: Package, element: Element, tag: str = "p", marker: str = "") -> str:
+    """Return a paragraph or table."""
+    if element.tag not in ("tbl", "table"):
+        text = escape(package.text(element))
+        return text and f'<{tag} dir="auto">{marker}{text}</{tag}>'
+    rows = []
+    for row in _outermost(element, ("tr", "table-row")):
+        cells = []
+        for cell in _outermost(row, ("tc", "table-cell", "covered-table-cell")):
+            span = min(int(_value(cell, "tcPr/gridSpan") or 1), MAX_COLUMNS)
+            count = min(int(cell.get("number-columns-repeated", "1")), MAX_COLUMNS)
+            cells += [_cell(package.text(cell))] * count + [_cell("")] * (span - 1)
+        rows.append(f"<tr>{''.join(cells)}</tr>")
+    return f'<table tabindex="0">{"".join(rows)}</table>'
+
+
+def _outermost(element: Element, tags: tuple[str, ...]) -> Iterator[Element]:
+    for child in element:
+        yield from (child,) if child.tag in tags else _outermost(child, tags)
+
+
+def _cell(text: str) -> str:
+    if not text:
+        return "<td></td>"
+    attribute = 'class="number"' if NUMBER.fullmatch(text) else 'dir="auto"'
+    return f"<td {attribute}>{escape(text)}</td>"
+
+
+def _sheets(package: Package) -> Iterator[str]:
+    free_chars = MAX_HTML_CHARS
+    for name, rows in read_sheets(package):
+        # A large sheet leaves room for those after it.
+        html = _sheet(name, rows, free_chars // 2)
+        free_chars -= len(html)
+        yield html
+
+
+def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
+    """Return a sheet without its empty rows and columns."""
+    shown: list[Row] = []
+    widths: dict[int, int] = {}
+    size, notes = 0, []
+    for number, cells in rows:
+        if len(shown) == MAX_ROWS or len(shown) * len(widths) >= MAX_CELLS or size > max_chars:
+            notes.append(f"The rows after row {shown[-1][0]:,} are not shown.")
+            break
+        shown.append((number, cells))
+        for column, text in cells.items():
+            widths[column] = max(widths.get(column, _COLUMN_CHARS), len(text))
+        size += sum(len(_cell(cells.get(column, ""))) for column in widths)
+    if not shown:
+        return ""
+    columns = sorted(widths)[:MAX_COLUMNS]
+    if len(widths) > MAX_COLUMNS:
+        notes.append(f"The columns after column {_letters(columns[-1])} are not shown.")
+    head = "".join(f'<th scope="col">{_letters(column)}</th>' for column in columns)
+    body = "".join(
+        f'<tr><th scope="row">{number}</th>{"".join(_cell(cells.get(at, "")) for at in columns)}</tr>'
+        for number, cells in shown
+    )
+    width = sum(widths.values()) + (max(widths) - len(widths)) * _COLUMN_CHARS
+    kind = "sheet wide" if width > _PAGE_CHARS else "sheet"
+    return (
+        f"<h2><bdi>{escape(name.strip()) or 'Sheet'}</bdi></h2>"
+        + "".join(f'<p class="problem">{note}</p>' for note in notes)
+        + f'<div class="{kind}" tabindex="0" role="group" aria-label="{escape(name)}">'
+        + f"<table><thead><tr><td></td>{head}</tr></thead><tbody>{body}</tbody></table></div>"
+    )
+
+
+def _letters(column: int) -> str:
+    rest, last = divmod(column - 1, 26)
+    return (_letters(rest) if rest > 0 else "") + chr(ord("A") + last)

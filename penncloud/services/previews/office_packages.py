@@ -1,0 +1,133 @@
+"""The XML parts of an office file, for `office_html` and `office_sheets`. This runs only in `render_child`.
+
+Elements and attributes are named without their namespaces, which differ between versions of a format.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import time
+from collections.abc import Collection, Iterator
+from io import BytesIO
+from typing import Final
+from urllib.parse import unquote
+from xml.etree.ElementTree import Element
+from zipfile import ZipFile
+
+from defusedxml.ElementTree import iterparse
+
+from penncloud.services.previews.office import COMPOUND_FILE, Encrypted, is_encrypted
+
+# Copies for older programs, deleted and moved text, pronunciations, comments, styles and descriptions.
+_SKIPPED: Final = frozenset(
+    {"Fallback", "del", "moveFrom", "rPh", "rt", "pPr", "tracked-changes", "annotation"}
+    | {"binary-data", "note-citation", "ruby-text", "title", "desc", "notes", "page-number"}
+)
+_MAX_CPU_S: Final = 10.0
+TRUE: Final = ("1", "true", "on")
+_CHARACTERS: Final = {
+    "tab": "\t",
+    "ptab": "\t",
+    "br": "\n",
+    "cr": "\n",
+    "line-break": "\n",
+    "s": " ",
+    "noBreakHyphen": "-",
+}
+
+
+class OldFormat(Exception):
+    """The file is RTF or from Office 2003, whatever its name says. Only LibreOffice reads it."""
+
+
+class TooLong(Exception):
+    """The processor time for reading the file is used up."""
+
+
+class Package:
+    """A file in Office Open XML (ECMA-376) or OpenDocument.
+
+    Raises Encrypted, OldFormat, and whatever the libraries raise for a damaged file.
+    """
+
+    def __init__(self, content: bytes) -> None:
+        if content.startswith((COMPOUND_FILE, b"{\\rtf")):
+            raise Encrypted if "EncryptedPackage".encode("utf-16-le") in content else OldFormat
+        self._end_s = time.process_time() + _MAX_CPU_S
+        self._archive = ZipFile(BytesIO(content))
+        if is_encrypted(self._archive):
+            raise Encrypted
+        self._names = {name.lower().replace("\\", "/"): name for name in self._archive.namelist()}
+        self.is_open_document = "content.xml" in self._names
+        self.main = (
+            "content.xml" if self.is_open_document else self.related("", "officeDocument")[0]
+        )
+
+    def elements(
+        self, part: str, whole: Collection[str], begun: Collection[str] = ()
+    ) -> Iterator[Element]:
+        """Yield the outermost elements that are named in `whole`, and the start tags of those in `begun`.
+
+        The part is read as a stream, so an element is valid only until the next one is requested.
+        Raises TooLong.
+        """
+        outer = None
+        stream = self._archive.open(self._names[part.lower()])
+        for event, element in iterparse(stream, ("start", "end")):
+            if event == "start":
+                element.tag = _local(element.tag)
+                element.attrib = {_local(name): value for name, value in element.items()}
+                if outer is None and (element.tag in whole or element.tag in _SKIPPED):
+                    outer = element
+                elif outer is None and element.tag in begun:
+                    yield element
+            elif element is outer:
+                if element.tag in whole:
+                    yield element
+                if time.process_time() > self._end_s:
+                    raise TooLong
+                element.clear()
+                outer = None
+
+    def relationships(self, part: str, kind: str) -> dict[str, str]:
+        """Return the parts of one kind to which a part refers, by the ids that it uses for them."""
+        folder, name = posixpath.split(part)
+        listing = posixpath.join(folder, "_rels", f"{name}.rels")
+        if listing.lower() not in self._names:
+            return {}
+        found = {}
+        for each in self.elements(listing, {"Relationship"}):
+            path = posixpath.join("/", folder, unquote(each.get("Target", "")))
+            target = posixpath.normpath(path).lstrip("/")
+            if each.get("Type", "").endswith(f"/{kind}") and target.lower() in self._names:
+                found[each.get("Id", "")] = target
+        return found
+
+    def related(self, part: str, kind: str) -> list[str]:
+        return list(self.relationships(part, kind).values())
+
+    def text(self, element: Element) -> str:
+        """Return the text of a paragraph or cell, with a line for each paragraph within it."""
+        return "".join(self._pieces(element)).strip()
+
+    def _pieces(self, element: Element) -> Iterator[str]:
+        hiding = element.find("rPr/vanish") if element.tag == "r" else None
+        if element.tag in _SKIPPED or (hiding is not None and hiding.get("val", "1") in TRUE):
+            return
+        is_paragraph = element.tag in ("p", "h")
+        is_mixed = self.is_open_document and (is_paragraph or element.tag in ("span", "a", "meta"))
+        yield "\n" if is_paragraph else _CHARACTERS.get(element.tag, "")
+        if is_mixed or element.tag == "t" or (self.is_open_document and not len(element)):
+            yield element.text or ""
+        for child in element:
+            if child.tag == "note":
+                yield f" [{self.text(child)}]"
+            else:
+                yield from self._pieces(child)
+            if is_mixed:
+                yield child.tail or ""
+
+
+def _local(name: str) -> str:
+    # A slide has both `id` and `r:id`.
+    return "r:id" if name.endswith("/relationships}id") else name.rpartition("}")[2]

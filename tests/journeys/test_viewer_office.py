@@ -1,0 +1,63 @@
+"""Office files in the viewer."""
+
+from base64 import b64encode
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+from tests.journeys.test_viewer import _STORE
+from tests.services.previews.office_files import (
+    ALL_FORMATS,
+    CANNOT_CONVERT,
+    LOCKED,
+    WIDE,
+    open_document,
+)
+
+
+class OfficeJourney(Journey):
+    skip = CANNOT_CONVERT
+
+    def test_pages_cells_and_the_text_after_a_failure(self):
+        files = {
+            "1.docx": ALL_FORMATS["report.docx"],
+            "2.ods": WIDE,
+            "3.odt": open_document("text", "<text:p>Rescued</text:p><<"),
+            "4.xlsx": LOCKED,
+        }
+        visitor = self.new_user("olga")
+        self.enterContext(visitor.ignoring("status of 404"))
+        page = visitor.page
+        page.goto(self.origin(visitor) + "/files/")
+        for name, content in files.items():
+            page.evaluate(_STORE, [name, b64encode(content).decode()])
+        page.reload()
+        visitor.slow_down()
+
+        def conversion():
+            return page.expect_response(lambda each: "preview=pdf" in each.url, timeout=0)
+
+        with conversion():
+            page.get_by_role("link", name="1.docx", exact=True).click()
+        expect(page.locator(".page-text")).to_contain_text("Freezer report")
+        self.check_page(visitor)
+        page.get_by_role("link", name="Text", exact=True).click()
+        expect(page.get_by_role("heading", name="Freezer report")).to_be_visible()
+        self.check_page(visitor)
+
+        page.keyboard.press("ArrowRight")
+        page.get_by_text("Week 52").last.scroll_into_view_if_needed()
+        expect(page.get_by_role("rowheader", name="40")).to_be_in_viewport()
+        expect(page.get_by_role("columnheader", name="AZ")).to_be_in_viewport()
+        self.check_page(visitor)
+
+        with conversion():
+            page.keyboard.press("ArrowRight")
+        expect(page.get_by_text("could not be made. This file is damaged")).to_be_visible()
+        expect(page.get_by_text("Rescued")).to_be_visible()
+        self.check_page(visitor)
+        with conversion():
+            page.keyboard.press("ArrowRight")
+        expect(
+            page.get_by_text("no preview of this file. This file has a password.")
+        ).to_be_visible()

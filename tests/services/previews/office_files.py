@@ -1,0 +1,62 @@
+"""Small office files for tests."""
+
+from io import BytesIO
+from zipfile import ZipFile
+
+from penncloud.platform.confinement import missing_mechanisms
+from penncloud.services.previews.libreoffice import COMPONENTS, find_installation
+from tests.services.previews.test_document_texts import packed, sample
+
+CANNOT_CONVERT = (
+    "needs LibreOffice, Landlock and seccomp"
+    if missing_mechanisms() or not all(map(find_installation, COMPONENTS))
+    else None
+)
+LOCKED = b"\xd0\xcf\x11\xe0" + bytes(500) + "EncryptedPackage".encode("utf-16-le")
+_ODF = "urn:oasis:names:tc:opendocument:xmlns"
+
+
+def changed(name, part, old, new):
+    """Return a sample with a replacement in one part."""
+    archive = ZipFile(BytesIO(sample(name)))
+    parts = {each: archive.read(each) for each in archive.namelist()}
+    assert old.encode() in parts[part]
+    return packed(parts | {part: parts[part].replace(old.encode(), new.encode(), 1)})
+
+
+def open_document(kind, body, parts=None):
+    prefixes = {each: each for each in ("office", "text", "table")}
+    prefixes |= {"draw": "drawing", "svg": "svg-compatible"}
+    spaces = " ".join(f'xmlns:{prefix}="{_ODF}:{name}:1.0"' for prefix, name in prefixes.items())
+    content = (
+        f'<office:document-content {spaces} xmlns:xlink="http://www.w3.org/1999/xlink">'
+        f"<office:body><office:{kind}>{body}</office:{kind}></office:body></office:document-content>"
+    )
+    parts = {"content.xml": content, **(parts or {})}
+    media_type = f"application/vnd.oasis.opendocument.{kind.replace('drawing', 'graphics')}"
+    entries = "".join(
+        f'<manifest:file-entry manifest:full-path="{path}" manifest:media-type="{each}"/>'
+        for path, each in ({"/": media_type} | dict.fromkeys(parts, "text/xml")).items()
+    )
+    manifest = (
+        f'<manifest:manifest xmlns:manifest="{_ODF}:manifest:1.0">{entries}</manifest:manifest>'
+    )
+    return packed({"mimetype": media_type, **parts, "META-INF/manifest.xml": manifest})
+
+
+def sheet(name, texts, repeated=1):
+    cells = "".join(
+        f"<table:table-cell><text:p>{each}</text:p></table:table-cell>" for each in texts
+    )
+    row = f'<table:table-row table:number-rows-repeated="{repeated}">{cells}</table:table-row>'
+    return f'<table:table table:name="{name}">{row}</table:table>'
+
+
+WIDE = open_document("spreadsheet", sheet("Weeks", [f"Week {each}" for each in range(1, 53)], 40))
+DRAWING = open_document(
+    "drawing",
+    '<draw:page><draw:rect svg:width="9cm" svg:height="3cm"><text:p>Zürich</text:p></draw:rect></draw:page>',
+)
+_SAMPLES = ("report.docx", "report.odt", "budget.xlsx", "budget.ods", "talk.pptx", "talk.odp")
+# Each has the word "Zürich".
+ALL_FORMATS = {name: sample(name) for name in _SAMPLES} | {"plan.odg": DRAWING}

@@ -1,0 +1,100 @@
+"""The text of office files as HTML."""
+
+import re
+
+from hypothesis import given, settings, strategies
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.previews.office_html import render
+from penncloud.services.previews.office_sheets import format_number
+from tests.services.previews.office_files import changed, open_document, sheet
+from tests.services.previews.test_document_texts import sample
+
+SHEET = "xl/worksheets/sheet1.xml"
+
+
+def texts(content):
+    return "|".join(filter(None, re.split("<[^>]+>", render(content).decode())))
+
+
+class TextTests(SynchronousTestCase):
+    def test_documents_have_headings_paragraphs_tables_and_footnotes(self):
+        for name in ("report.docx", "report.odt"):
+            html = render(sample(name)).decode()
+            self.assertRegex(html, "Freezer report</h2>.*Привет office</p>.*left</td>.*right</td>")
+            self.assertIn("Footnoted", html)
+
+    def test_slides_and_sheets_are_the_same_in_both_formats(self):
+        for name in ("talk.pptx", "talk.odp"):
+            self.assertEqual(texts(sample(name)), "Slide 1|Welcome\nZürich|Slide 2|Questions")
+        for name in ("budget.xlsx", "budget.ods"):
+            self.assertEqual(
+                texts(sample(name)), "One|A|B|C|1|Pipettes|4711|Zürich|Two|A|1|東京大学"
+            )
+
+    def test_what_the_author_has_hidden_is_left_out(self):
+        for word, name, *change in (
+            ("Pipettes", "budget.xlsx", "xl/workbook.xml", '"visible"', '"hidden"'),
+            (
+                "4711",
+                "budget.xlsx",
+                SHEET,
+                "<sheetData>",
+                '<col min="2" max="2" hidden="1"/><sheetData>',
+            ),
+            ("Pipettes", "budget.ods", "content.xml", 'display="true"', 'display="false"'),
+            ("Welcome", "talk.pptx", "ppt/slides/slide1.xml", "<p:sld ", '<p:sld show="0" '),
+        ):
+            self.assertNotIn(word, texts(changed(name, *change)))
+
+    def test_markup_stays_text(self):
+        markup = "&quot;&gt;&lt;img&gt;"
+        for kind, body in (
+            ("spreadsheet", sheet(markup, [markup])),
+            ("text", f"<text:p>{markup}</text:p>"),
+        ):
+            html = render(open_document(kind, body)).decode()
+            self.assertIn(markup, html)
+            self.assertNotIn("<img", html)
+
+    def test_cells_keep_their_places(self):
+        row = '<row r="9"><c r="AB9" t="inlineStr"><is><t>far</t></is></c><c><f>B1*2</f></c></row>'
+        content = changed("budget.xlsx", SHEET, "</sheetData>", f"{row}</sheetData>")
+        self.assertIn("C|AB|AC|1|Pipettes|4711|Zürich|9|far|=B1*2", texts(content))
+
+    def test_a_long_sheet_is_cut_and_the_next_one_is_shown(self):
+        shown = texts(open_document("spreadsheet", sheet("Long", "x", 10**9) + sheet("Next", "y")))
+        self.assertIn("The rows after row 2,000 are not shown.", shown)
+        self.assertEqual(shown[-17:], "2000|x|Next|A|1|y")
+
+    def test_long_damaged_and_empty_documents_say_so(self):
+        paragraph = f"<text:p>{'word ' * 20_000}</text:p>"
+        for body, problem in (
+            (paragraph * 40, "too long to be shown in full.|word"),
+            (paragraph + "<<", "Only its beginning can be read.|word"),
+            ("", "This file has no text."),
+        ):
+            self.assertIn(problem, texts(open_document("text", body))[:100])
+
+
+class NumberTests(SynchronousTestCase):
+    def test_formats(self):
+        for value, code, text in (
+            ("0.30000000000000004", "General", "0.3"),
+            ("45351", r"dd\.mm\.yyyy", "2024-02-29"),
+            ("45351.5", "[$-409]m/d/yy h:mm AM/PM;@", "2024-02-29 12:00"),
+            ("1.5", "[h]:mm", "36:00:00"),
+            ("0.125", "0%", "13%"),
+            ("12", '0"%"', "12%"),
+            ("-1234.5", r"#,##0.00\ [$€-407];[Red]\-#,##0.00", "-1,234.50 €"),
+            ("3", '0 "days"', "3 days"),
+            ("501", "00000", "00501"),
+            ("1500", '0,"k"', "1500"),
+        ):
+            self.assertEqual(format_number(value, code), text)
+        self.assertEqual(format_number("1", "d", is_from_1904=True), "1904-01-02")
+
+    @settings(derandomize=True, deadline=None, database=None)
+    @given(strategies.floats(), strategies.text('0#,.%"\\[]$;_ dh'))
+    def test_every_format_gives_a_text(self, number, code):
+        self.assertTrue(format_number(str(number), code))
