@@ -1,10 +1,16 @@
-"""Writing a note in the browser, and looking at a table."""
+"""Writing a note in the plain editor, and looking at a table."""
 
 from __future__ import annotations
 
 from playwright.sync_api import expect
 
+from tests.journeys.document_case import wait_for_state
 from tests.journeys.journey import Journey
+
+
+def use_plain_editor(page):
+    wait_for_state(page, "saved")
+    page.goto(page.url + "&plain=1")
 
 
 class NotesJourney(Journey):
@@ -13,9 +19,10 @@ class NotesJourney(Journey):
         page, files = visitor.page, self.origin(visitor) + "/files/"
         page.on("dialog", lambda dialog: dialog.accept())
         page.goto(files)
-        page.get_by_role("button", name="New note").click()
+        page.get_by_role("button", name="New document").click()
         page.get_by_role("dialog").get_by_label("Name").fill("Plan")
         page.keyboard.press("Enter")
+        use_plain_editor(page)
         text = page.get_by_label("Text", exact=True)
         text.fill("\n# Monday\n")
         page.keyboard.press("Control+s")
@@ -25,6 +32,7 @@ class NotesJourney(Journey):
         other = visitor.context.new_page()
         other.goto(files + "Plan.md?preview=1")
         other.get_by_role("link", name="Edit").click()
+        use_plain_editor(other)
         expect(other.get_by_label("Text", exact=True)).to_have_value("\n# Monday\n")
         other.get_by_label("Text", exact=True).fill("# Wednesday")
         other.get_by_role("button", name="Save", exact=True).click()
@@ -42,9 +50,10 @@ class NotesJourney(Journey):
         self.assertIn("Tuesday", page.request.get(files + "Plan (version of notker).md").text())
 
         page.goto(files)
-        page.get_by_role("button", name="New note").click()
+        page.get_by_role("button", name="New document").click()
         page.get_by_role("dialog").get_by_label("Name").fill("Costs.csv")
         page.keyboard.press("Enter")
+        use_plain_editor(page)
         text.fill('Item;Price\n"Tea; green";3,50\n')
         page.keyboard.press("Control+s")
         expect(page.get_by_text("Saved", exact=True)).to_be_visible()
