@@ -73,7 +73,7 @@ from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.files import times
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _conditions, _parts
-from tests.harness.fuzzing import calendars, samples
+from tests.harness.fuzzing import calendars, samples, shared_texts
 
 
 @frozen
@@ -483,6 +483,7 @@ TARGETS = {
         Target(notebook, samples.NOTEBOOKS, 64 * _KIB),
         Target(text_file, samples.TEXT_FILES, 64 * _KIB),
         Target(document, samples.DOCUMENTS, 32 * _KIB),
+        Target(shared_texts.document_updates, shared_texts.SAMPLES, 64 * _KIB),
         Target(
             sts_policy,
             [

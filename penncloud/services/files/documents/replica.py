@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from attrs import define, field, frozen
+from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import paced
@@ -13,6 +14,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Column, Loaded, Row
 from penncloud.services.files.documents.rows import HEAD, LAST, LOG, Change, Head, read_snapshot
 from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.documents.updates import EMPTY_UPDATE, inserting_client
 from penncloud.services.files.tree.entries import NoSuchEntry
 from penncloud.store.table import PAGE_CELLS, Conflict, Range, SubOperation
 
@@ -57,6 +59,9 @@ class Replica:
     head: Head
     head_version: int
     text: SharedText
+    appended_version: int = -1  # of the row, after the last `append`
+    # Own updates that the text has got before their turn in the log, with their inserting clients.
+    _early: dict[bytes, int | None] = field(factory=dict)
     _unsaved: list[Sequence[Change]] = field(factory=list)
     _unsaved_bytes: int = 0
     _news: list[bytes] = field(factory=list)
@@ -112,15 +117,14 @@ class Replica:
             async for entry in paced(self._environment, page):
                 if entry.key != self.position + 1:
                     raise Conflict(0, None)
-                for change in entry.value:
-                    self.text.apply(change.update)
-                self._add(entry.value)
+                self._add([self._apply(change) for change in entry.value])
             if not page.more:
                 self._set_head(head, loaded[HEAD].version)
                 return loaded
 
     async def append(self, changes: list[Change], operations: Sequence[SubOperation] = ()) -> None:
         """Store changes that `text` has already. Raises Conflict."""
+        self._early |= {each.update: inserting_client(each.update) for each in changes}
         entry = LAST.add(1), LOG.append(changes, LAST)
         try:
             result = await self.row.mutate(
@@ -131,8 +135,27 @@ class Replica:
             result = await self.row.mutate(
                 [HEAD.if_version(self.head_version), *entry, *operations]
             )
+        self.appended_version = result.version
         if result.sums[0] == self.position + 1:
+            self._early.clear()
             self._add(changes)
+
+    def _apply(self, change: Change) -> Change:
+        """Apply a change of the log, and return it as it counts.
+
+        A faulty editor can send two servers different texts with the same ids. Then the first in the log
+        counts. A later change that does not fit it is void, because it would damage the snapshot.
+        """
+        if change.update in self._early:
+            del self._early[change.update]
+            return change
+        client = inserting_client(change.update) if self._early else None
+        if client is not None and client in self._early.values():
+            raise Conflict(0, None)
+        if not self.text.fits(change.update):
+            return replace(change, update=EMPTY_UPDATE)
+        self.text.apply(change.update)
+        return change
 
     def _add(self, changes: Sequence[Change]) -> None:
         self._unsaved.append(changes)

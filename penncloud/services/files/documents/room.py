@@ -65,11 +65,21 @@ class Room:
         self._has_work = self._is_pausing = self._is_saved = False
         self._saving: Deferred[None] | None = None
         self._needs_renewal = False
+        self._changed_versions: set[int] = set()  # of the row since the round began; two are enough
+        self._sent = messages.Hello("")  # what the participants have got
         self._summed_position, self._summed_s = -1, self._clock.seconds()
 
     def wake(self, _: object = None) -> None:
         """Begin a round soon. Call it after any change of the participants."""
         self._has_work = True
+        self._end_wait()
+
+    def _row_changed(self, version: int) -> None:
+        if len(self._changed_versions) <= 1:
+            self._changed_versions.add(version)
+        self._end_wait()
+
+    def _end_wait(self) -> None:
         if (
             self._waiting
             and not self._waiting.called
@@ -87,7 +97,7 @@ class Room:
                 with suppress(Conflict, TooLong):
                     await self._serve(await Replica.load(self._environment, self._row))
                 for each in self.participants:
-                    each.hello = each.hello or messages.Hello("")
+                    each.hello = each.hello or self._sent
                 await self._wait(self._clock.seconds() + ROUND_S, is_pause=True)
         except NoSuchEntry:
             self._end_all(str(NoSuchDocument()))
@@ -113,6 +123,7 @@ class Room:
         late_edits, self._needs_renewal = LateEdits(self._environment, replica), False
         while self.participants:
             began_s, self._has_work = self._clock.seconds(), False
+            self._changed_versions.clear()
             self._watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
             if not replica.is_full:
                 await self._store_updates(replica, late_edits)
@@ -123,7 +134,9 @@ class Room:
                 await self._presence.store(replica)
             await self._wait(began_s + ROUND_S, is_pause=True)
             has_updates = not replica.is_full and any(each.update for each in self.participants)
-            if not (self._has_work or has_updates):
+            # The round has read the row after its own write.
+            has_news = self._changed_versions - {replica.appended_version}
+            if not (self._has_work or has_updates or has_news):
                 await self._wait(
                     min(began_s + QUIET_S, self._presence.due_s, self._save_times.due_s)
                 )
@@ -143,7 +156,8 @@ class Room:
             self._watches.pop(row).stop()
         for row in rows:
             if row not in self._watches:
-                self._watches[row] = Row(self._trees.table, row).watch(self.wake)
+                changed = self._row_changed if row == self._row.name else self.wake
+                self._watches[row] = Row(self._trees.table, row).watch(changed)
 
     # -- storing updates -------------------------------------------------------------------------------
 
@@ -201,6 +215,7 @@ class Room:
             if status != each.status:
                 each.connection.send(encode(status))
             each.hello, each.status = None, status
+        self._sent = messages.Hello("", head.generation, replica.text.state_vector())
         return file.etag
 
     def _common_messages(self, replica: Replica, people: dict[str, Person | None]) -> list[str]:

@@ -25,6 +25,7 @@ class SaveTimes:
     offset_s: float
     due_s: float = math.inf
     _position: int = -1
+    _saved_position: int = -1
     _head_version: int = -1
     _edited_s: float = 0.0
     _unsaved_s: float = math.inf
@@ -35,7 +36,9 @@ class SaveTimes:
         """Set `due_s` for the present document, and the present content of its file."""
         if replica.head_version != self._head_version:
             self._head_version, self._tried_s = replica.head_version, -math.inf
-            self._unsaved_s = self._differs_s = math.inf
+            self._differs_s = math.inf
+        if replica.head.position != self._saved_position:
+            self._saved_position, self._unsaved_s = replica.head.position, math.inf
         if replica.position != self._position:
             self._position, self._edited_s = replica.position, now_s
         self._differs_s = math.inf if etag == replica.head.etag else min(self._differs_s, now_s)

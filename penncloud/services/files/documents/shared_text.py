@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import accumulate
 from typing import Any
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.sizes import size_text
 from penncloud.services.files.documents.differences import Replacement, limited
 from penncloud.services.files.documents.updates import (
+    EMPTY_UPDATE,
     SURROGATE_PAIR,
     TEXT_NAME,
     BadUpdate,
     Id,
     KnownIds,
+    deleted_among,
+    encode_insertion,
+    in_steps,
     read_clocks,
 )
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
@@ -45,9 +50,9 @@ class SharedText:
         """Return the text for a result of `state`."""
         text = cls(environment)
         text._document.apply_update(state)
-        text._ids.clocks = read_clocks(text._document.get_state())
         if SURROGATE_PAIR.search(str(text)):
             await environment.run_in_thread(text._ids.add, state)
+        text._ids.clocks = read_clocks(text.state_vector())
         return text
 
     def __str__(self) -> str:
@@ -57,9 +62,17 @@ class SharedText:
         """Return an update with all that a copy with the state vector `known` lacks."""
         return self._document.get_update(known if self._ids.covers(known) else None)
 
+    def state_vector(self) -> bytes:
+        return self._document.get_state()
+
+    def fits(self, update: bytes) -> bool:
+        """Return whether an update that another copy has accepted can be applied to this one."""
+        return self._ids.fits(update)
+
     def apply(self, update: bytes) -> None:
         """Apply an update that some copy has accepted. Repeating it changes nothing."""
-        self._document.apply_update(update)
+        for step in in_steps(update):
+            self._document.apply_update(step)
         self._ids.add(update)
 
     def accept(self, update: bytes) -> Id | None:
@@ -72,7 +85,7 @@ class SharedText:
     def replace(self, replacements: Sequence[Replacement]) -> bytes:
         """Change the text, and return the update. Raises TooLong."""
         old, size_bytes = str(self), len(self._text)
-        updates = [b"\0\0"]  # the empty update
+        updates = [EMPTY_UPDATE]
         observer = self._document.observe(lambda event: updates.append(event.update))
         with self._document.transaction():
             at = at_byte = 0
@@ -92,3 +105,42 @@ class SharedText:
         # Edits at several servers can together exceed the limit. Then the text can still be shortened.
         if len(self._text) > max(MAX_NOTE_BYTES, earlier_bytes):
             raise TooLong
+
+
+def find_ranges(state: bytes, passages: Sequence[tuple[Id, Id]]) -> list[range]:
+    """Return the units of UTF-16 that remain of passages, given by the ids of their first and last units.
+
+    The range is empty if an id is unknown. Any thread can call this.
+    """
+    ids = KnownIds()
+    ids.add(state)
+    characters = {x: ids.character(x) for each in passages for x in each if ids.has(x)}
+    ends = _positions_after(state, ids, sorted({each[-1] for each in characters.values()}))
+    deleted = deleted_among(state, characters)
+
+    def find(first: Id, last: Id) -> range:
+        if first not in characters or last not in characters:
+            return range(0)
+        width = 0 if first in deleted else len(characters[first])
+        return range(ends[characters[first][-1]] - width, ends[characters[last][-1]])
+
+    return [find(*each) for each in passages]
+
+
+def _positions_after(state: bytes, ids: KnownIds, units: Sequence[Id]) -> dict[Id, int]:
+    """Insert markers into a copy, and find them. pycrdt's StickyIndex fails for text beyond ASCII."""
+    import pycrdt
+
+    document: pycrdt.Doc[Any] = pycrdt.Doc(client_id=1)
+    text = document.get(TEXT_NAME, type=pycrdt.Text)
+    document.apply_update(state)
+    # Among insertions with the same left origin, those of client 0 come first.
+    clock = ids.clocks.get(0, 0)
+    for number, unit in enumerate(units):
+        marker, following = f"\r{number}\r", (unit[0], unit[1] + 1)
+        right = following if ids.has(following) else None  # It only shortens the library's search.
+        document.apply_update(encode_insertion((0, clock), marker, unit, right))
+        clock += len(marker)
+    parts = str(text).split("\r")
+    positions = accumulate(len(each.encode("utf-16-le")) // 2 for each in parts[:-1:2])
+    return {units[int(number)]: at for number, at in zip(parts[1::2], positions, strict=True)}

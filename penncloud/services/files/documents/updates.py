@@ -7,8 +7,10 @@ each unit of UTF-16 has an id, which consists of the client that has inserted it
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from attrs import define, field
@@ -20,6 +22,7 @@ TEXT_NAME: Final = "text"
 MAX_UPDATE_BYTES: Final = 1_030_000
 MAX_INSERTIONS: Final = 2000
 MAX_DELETIONS: Final = 50_000
+EMPTY_UPDATE: Final = b"\0\0"
 SURROGATE_PAIR: Final = re.compile("[\U00010000-\U0010ffff]")
 
 _DELETED: Final = 1
@@ -28,6 +31,9 @@ _HAS_LEFT: Final = 0x80
 _HAS_RIGHT: Final = 0x40
 _MAX_NUMBER: Final = 2**53 - 1
 _MAX_CLOCK: Final = 2**30
+# To join two insertions, pycrdt copies their text, and it keeps all copies until the update ends.
+_MAX_COPIED_BYTES: Final = 32_000_000
+_FEW_DELETIONS: Final = 250
 
 Id = tuple[int, int]
 
@@ -105,9 +111,9 @@ class _Reader:
             raise BadUpdate
         return _Insertion(client, clock, length, text, left, right)
 
-    def deletions(self) -> Iterator[tuple[int, int, int]]:
+    def deletions(self, max_count: int = MAX_DELETIONS) -> Iterator[tuple[int, int, int]]:
         """Yield the client, start and end of each range. They are ordered, and do not overlap."""
-        remaining, clients = MAX_DELETIONS, set()
+        remaining, clients = max_count, set()
         for _ in range(self.number(remaining)):
             client, count, end = self.number(), self.number(remaining), 0
             if not count or client in clients:
@@ -131,13 +137,31 @@ class KnownIds:
     def add(self, update: bytes) -> None:
         """Note the ids of a valid update."""
         for each in _Reader(update).insertions(_MAX_NUMBER, _MAX_NUMBER):
+            self.halves.update(x for x in each.second_halves() if not self.has(x))
             self.clocks[each.client] = max(self._clock(each.client), each.clock + each.length)
-            self.halves.update(each.second_halves())
 
     def check(self, update: bytes) -> Id | None:
         """Raise BadUpdate unless an update fits the text. Return its first new id, if it has one."""
         if len(update) > MAX_UPDATE_BYTES:
             raise BadUpdate("this change is too large")
+        insertions = list(_Reader(update).insertions(1, MAX_INSERTIONS))
+        # After an insertion, its two neighbours are no longer next to each other.
+        if len({(each.left, each.right) for each in insertions}) < len(insertions):
+            raise BadUpdate
+        joined = [x for x in insertions if x.left == (x.client, x.clock - 1)]
+        if len(joined) * sum(len(each.text.encode()) for each in joined) > _MAX_COPIED_BYTES:
+            raise BadUpdate("this change is too large")
+        return self._check_ids(update, MAX_DELETIONS)
+
+    def fits(self, update: bytes) -> bool:
+        """Return whether an update of any size refers only to whole characters of the text."""
+        try:
+            self._check_ids(update, _MAX_NUMBER)
+        except BadUpdate:
+            return False
+        return True
+
+    def _check_ids(self, update: bytes, max_deletions: int) -> Id | None:
         reader, new, first = _Reader(update), KnownIds(), None
 
         def check_boundary(client: int, clock: int, following: int = 0) -> None:
@@ -146,7 +170,7 @@ class KnownIds:
             if (client, clock) in self.halves or (client, clock) in new.halves:
                 raise BadUpdate("this change divides a character")
 
-        for each in reader.insertions(1, MAX_INSERTIONS):
+        for each in reader.insertions(1, _MAX_NUMBER):
             check_boundary(each.client, each.clock)
             if each.left:
                 check_boundary(each.left[0], each.left[1] + 1)
@@ -157,7 +181,7 @@ class KnownIds:
             if first is None and each.clock + each.length > self._clock(each.client):
                 first = each.client, self._clock(each.client)
                 check_boundary(*first)
-        for client, start, end in reader.deletions():
+        for client, start, end in reader.deletions(max_deletions):
             check_boundary(client, start)
             check_boundary(client, end)
         if reader.at != len(update):
@@ -172,10 +196,74 @@ class KnownIds:
             return False
         return all(x[1] <= self._clock(x[0]) and x not in self.halves for x in clocks)
 
+    def has(self, unit: Id) -> bool:
+        return unit[1] < self._clock(unit[0])
+
+    def character(self, unit: Id) -> tuple[Id, ...]:
+        """Return the one or two units of the character to which a unit belongs."""
+        client, clock = unit
+        if unit in self.halves:
+            return (client, clock - 1), unit
+        return (unit, (client, clock + 1)) if (client, clock + 1) in self.halves else (unit,)
+
     def _clock(self, client: int) -> int:
         return self.clocks.get(client, 0)
+
+
+def inserting_client(update: bytes) -> int | None:
+    return next((each.client for each in _Reader(update).insertions(1, _MAX_NUMBER)), None)
+
+
+def in_steps(update: bytes) -> list[bytes]:
+    """Return updates with the effect of a valid one, which pycrdt applies sooner.
+
+    For each deletion it copies the rest of the piece of text. A sample of them makes the pieces short.
+    """
+    if len(update) < 2 * _FEW_DELETIONS:
+        return [update]
+    reader = _Reader(update)
+    for _ in reader.insertions(_MAX_NUMBER, _MAX_NUMBER):
+        pass
+    first, deletions = bytearray(update[: reader.at]), list(reader.deletions(_MAX_NUMBER))
+    if len(deletions) <= _FEW_DELETIONS:
+        return [update]
+    sample: dict[int, list[int]] = {}
+    for client, start, end in deletions[:: math.isqrt(len(deletions))]:
+        sample.setdefault(client, []).extend((start, end - start))
+    first.extend(_numbers(len(sample)))
+    for client, ranges in sample.items():
+        first.extend(_numbers(client, len(ranges) // 2, *ranges))
+    return [bytes(first), update]
 
 
 def read_clocks(state_vector: bytes) -> dict[int, int]:
     reader = _Reader(state_vector)
     return dict(reader.id() for _ in range(reader.number()))
+
+
+def deleted_among(state: bytes, ids: Iterable[Id]) -> set[Id]:
+    """Return those of the ids that are deleted in the state of a text."""
+    reader, ordered = _Reader(state), sorted(ids)
+    for _ in reader.insertions(_MAX_NUMBER, _MAX_NUMBER):
+        pass
+    found: set[Id] = set()
+    for client, start, end in reader.deletions(_MAX_NUMBER):
+        low, high = bisect_left(ordered, (client, start)), bisect_left(ordered, (client, end))
+        found.update(ordered[low:high])
+    return found
+
+
+def encode_insertion(first: Id, text: str, left: Id, right: Id | None) -> bytes:
+    """Return an update that inserts a text between two origins."""
+    flags, data = _STRING | _HAS_LEFT | (_HAS_RIGHT if right else 0), text.encode()
+    item = bytes([flags, *_numbers(*left, *(right or ()), len(data))]) + data
+    return bytes(_numbers(1, 1, *first)) + item + b"\0"
+
+
+def _numbers(*values: int) -> Iterator[int]:
+    for value in values:
+        rest = value
+        while rest >= 0x80:
+            yield rest & 0x7F | 0x80
+            rest >>= 7
+        yield rest

@@ -1,0 +1,55 @@
+"""What the rounds of a room cost, and rooms that race with each other or with a sync client."""
+
+from twisted.internet.task import deferLater
+
+from penncloud.services.files.documents.save_times import INTERVAL_S
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES
+from tests.harness.fuzzing.shared_texts import insertion, update
+from tests.harness.memory_table import READS, WRITES
+from tests.web.files.documents.case import DocumentCase
+
+
+class RoomTests(DocumentCase):
+    def test_keystroke_reads_the_document_once(self):
+        ann = self.editor("ann")
+        reads = self.table.record(READS)
+        ann.send("cursor", cursor="here")
+        self.wait()
+        of_a_round = [x for x in reads if x.row.startswith(b"document/")]
+        reads.clear()
+        ann.type("a")
+        self.wait()
+        self.assertEqual(sum(x.row.startswith(b"document/") for x in reads), len(of_a_round))
+
+    def test_changes_from_outside_do_not_put_off_the_save(self):
+        ann = self.editor("ann")
+        for number in range(round(2 * INTERVAL_S / 0.5)):
+            ann.type("x")
+            if number % 4 == 0:
+                self.put(b"put\n" + self.content())
+            self.wait(0.5)
+        self.assertIn(b"x", self.content())
+
+    def test_too_long_edit_does_not_send_the_whole_text_to_the_others(self):
+        ann, bob = self.editor("ann"), self.editor("bob")
+        ann.type("x" * 10_000)
+        self.settle()
+        socket, ann.socket = ann.socket, None
+        self.addCleanup(socket.close)
+        bob.type("y" * MAX_NOTE_BYTES)
+        self.wait()
+        socket.send()
+        self.assertEqual(len(bob.refusals), 1)
+        self.assertLess(len("".join(socket.texts(0))), 10_000)
+
+    def test_different_texts_with_the_same_ids_at_two_frontends_do_no_harm(self):
+        editors = self.editor("ann"), self.editor("bob", frontend=1)
+        slow = self.table.before(WRITES, lambda _: deferLater(self.servers.clock, 0.2))
+        for editor, text in zip(editors, ("x😀", "😀😀"), strict=True):
+            editor.unconfirmed.append((editor.generation, update((9, 0), [insertion(text)])))
+        self.wait(1)
+        slow.stop()
+        self.settle()
+        text = self.content().decode()
+        self.assertIn(text, ("x😀one\ntwo\n", "😀😀one\ntwo\n"))
+        self.check_text(text, *editors, self.editor("ann"), self.editor("ann", frontend=1))
