@@ -1,4 +1,4 @@
-"""Notifications about files and folders that somebody has shared with a user, or asks for."""
+"""Notifications about files and folders that somebody has shared, asks for, or has commented on."""
 
 from __future__ import annotations
 
@@ -13,6 +13,12 @@ from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.common import Common
 from penncloud.services.files.access_requests import REQUESTS, AccessRequests
+from penncloud.services.files.documents.comments.notifications import (
+    COMMENTS,
+    MENTIONS,
+    current_comments,
+)
+from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.lookups import Locator
@@ -39,12 +45,13 @@ async def notify_of_share(
 
 
 @frozen
-class ShareNotifications(Source):
+class FileNotifications(Source):
     name = "files"
-    kinds = (SHARES, REQUESTS)
+    kinds = (SHARES, REQUESTS, COMMENTS, MENTIONS)
 
     _files: Files
     _requests: AccessRequests
+    _documents: Documents
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
@@ -52,6 +59,7 @@ class ShareNotifications(Source):
         found = await self._working(user, [each for each in stored if each.kind == SHARES.name])
         if requests := [each for each in stored if each.kind == REQUESTS.name]:
             found += await self._requests.unanswered(user, requests)
+        found += await current_comments(self._documents, user, stored)
         return Current(found, len(found))
 
     async def _working(self, user: str, stored: Sequence[Notification]) -> list[Notification]:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.records import Row
+from penncloud.services.files.documents.comments.copies import carry_anchors
 from penncloud.services.files.documents.late_edits import delete_late_edits
 from penncloud.services.files.documents.replica import Cut
 from penncloud.services.files.documents.rows import (
@@ -40,6 +41,7 @@ async def renew(environment: Environment, cut: Cut) -> None:
     head = replace(
         old, generation=new_id(environment), snapshot=snapshot, retired=retired[-KEPT_GENERATIONS:]
     )
+    puts += await carry_anchors(environment, cut, text.client)
     with suppress(Conflict):
         await cut.row.mutate([LAST.if_value(old.position), *cut.replace_head(head), *puts])
     await delete_unused(cut.row, environment.now())

@@ -1,0 +1,59 @@
+"""The authors of comments, and the people whom they mention."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.files.documents.access import Guest, User, Visitor
+from penncloud.services.files.documents.comments.rows import Author
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.identity.accounts import Account, find_account, get_account
+from penncloud.store.table import Table
+
+# Not within a mail address or a URL.
+MENTION: Final = re.compile(
+    r"""(?<![^\s("'“„,;\uff0c。、])@([a-zA-Z](?:[a-zA-Z0-9._-]{0,30}[a-zA-Z0-9_-])?)(?![\w@])"""
+)
+READS_AT_ONCE: Final = 8
+
+
+def mentioned_names(text: str) -> list[str]:
+    return list(dict.fromkeys(each.lower() for each in MENTION.findall(text)))
+
+
+async def author_of(table: Table, visitor: Visitor, guest_secret: str) -> Author:
+    if isinstance(visitor, Guest):
+        key = guest_secret and hashlib.sha256(guest_secret.encode()).hexdigest()[:32]
+        return Author(visitor.name, key, is_guest=True)
+    return _as_author(await get_account(table, visitor.name))
+
+
+async def present_users(table: Table, names: Iterable[str]) -> set[Author]:
+    """Return the users who have these names now."""
+    found = await gather_limited(
+        READS_AT_ONCE, (find_account(table, x) for x in sorted(set(names)))
+    )
+    return {_as_author(each) for each in found if each}
+
+
+def _as_author(account: Account) -> Author:
+    return Author(account.name, str(account.created))
+
+
+async def readers_among(trees: Trees, address: Address, users: Iterable[str]) -> list[str]:
+    """Return those of the users who may read a file."""
+
+    async def if_reader(user: str) -> str:
+        try:
+            await User(user).find(trees, address)
+        except FilesError:
+            return ""
+        return user
+
+    return list(filter(None, await gather_limited(READS_AT_ONCE, map(if_reader, users))))

@@ -1,0 +1,168 @@
+"""The cells of comments. Each change replaces the index, which orders the changes and enforces the limits."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from attrs import frozen
+from msgspec import Meta
+from msgspec.structs import replace
+
+from penncloud.platform.sizes import size_text
+from penncloud.services.base.records import ReadOnlyRow, json_of
+from penncloud.services.files.documents.replica import NoSuchDocument
+from penncloud.services.files.documents.rows import COMMENT_CHANGES, DOCUMENT_ROWS, HEAD
+from penncloud.services.files.tree.entries import FilesError
+from penncloud.store.table import SubOperation
+
+MAX_THREADS: Final = 500
+MAX_THREAD_COMMENTS: Final = 100
+MAX_COMMENT_CHARS: Final = 4000
+MAX_MENTIONS: Final = 20
+MAX_THREAD_BYTES: Final = 256 * 1024
+MAX_COMMENTS_BYTES: Final = 2 * 1024 * 1024
+_KEPT_DELETIONS: Final = 100
+
+_Number = Annotated[int, Meta(ge=0, lt=2**53)]
+_Context = Annotated[str, Meta(max_length=32)]
+# The Yjs ids of the first and the last unit of a passage.
+Anchor = tuple[tuple[_Number, _Number], tuple[_Number, _Number]]
+
+
+class BadComment(FilesError):
+    """A comment is refused. The message tells why."""
+
+
+class Passage(msgspec.Struct, frozen=True):
+    """What editors search for when an anchor is lost, see static/js/documents/comment-passages.js."""
+
+    quote: Annotated[str, Meta(min_length=1, max_length=1000)]
+    length: _Number
+    before: _Context = ""
+    after: _Context = ""
+    rival: Annotated[int, Meta(ge=-1, le=64)] = -1
+
+
+class Author(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`key` is when the account was created, or the hash of a secret in a guest's browser."""
+
+    name: str
+    key: str
+    is_guest: bool = False
+
+    def is_same(self, other: Author) -> bool:
+        """A guest can take another name, and a later account can have the name of a deleted one."""
+        if self.is_guest and other.is_guest:
+            return bool(self.key) and self.key == other.key
+        return self == other
+
+
+class Comment(msgspec.Struct, frozen=True, omit_defaults=True):
+    id: str
+    author: Author
+    text: str
+    time: float
+    is_edited: bool = False
+
+
+class Thread(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A comment and its replies. `quote` is the passage as it was then. `resolution` has no text."""
+
+    quote: str
+    passage: Passage
+    comments: tuple[Comment, ...]
+    resolution: Comment | None = None
+
+    @property
+    def id(self) -> str:
+        return self.comments[0].id
+
+    @property
+    def events(self) -> tuple[Comment, ...]:
+        return (*self.comments, self.resolution) if self.resolution else self.comments
+
+    def find(self, comment_id: str) -> Comment | None:
+        return next((each for each in self.comments if each.id == comment_id), None)
+
+
+class Listed(msgspec.Struct, frozen=True, array_like=True):
+    """`change` is `COMMENT_CHANGES` after the last change of the thread."""
+
+    change: int
+    size_bytes: int
+    anchor: Anchor | None
+
+
+class Index(msgspec.Struct, frozen=True):
+    """Anchors belong to the head's generation. A repeated request does not bring back the `deleted` ids."""
+
+    threads: dict[str, Listed] = {}
+    deleted: tuple[str, ...] = ()
+
+
+INDEX: Final = DOCUMENT_ROWS.column(
+    "comment-index", json_of(Index), "the threads of comments, with their places in the text"
+)
+THREADS: Final = DOCUMENT_ROWS.columns("comment/ID", json_of(Thread), "a comment and its replies")
+
+
+@frozen
+class StoredThread:
+    """A thread as it was read. Its operations conflict with any other change, a renewal and a deletion."""
+
+    id: str
+    thread: Thread | None
+    generation: str
+    index: Index
+    _changes: int
+    _conditions: list[SubOperation]
+
+    @staticmethod
+    async def read(row: ReadOnlyRow, thread_id: str) -> StoredThread:
+        """Raises NoSuchDocument."""
+        head, index, changes, thread = await row.read_many(
+            (HEAD, INDEX, COMMENT_CHANGES, THREADS[thread_id])
+        )
+        if head.value is None:
+            raise NoSuchDocument
+        return StoredThread(
+            thread_id,
+            thread.value,
+            head.value.generation,
+            index.value_or(Index()),
+            changes.value_or(0),
+            [head.if_unchanged(), index.if_unchanged()],
+        )
+
+    @property
+    def anchor(self) -> Anchor | None:
+        listed = self.index.threads.get(self.id)
+        return listed.anchor if listed else None
+
+    def check_room(self, thread: Thread) -> None:
+        """Raises BadComment if the thread would exceed a limit."""
+        others = [x.size_bytes for key, x in self.index.threads.items() if key != self.id]
+        size_bytes = len(msgspec.json.encode(thread))
+        if len(thread.comments) > MAX_THREAD_COMMENTS or size_bytes > MAX_THREAD_BYTES:
+            raise BadComment("this thread is full; add a new comment instead")
+        if len(others) >= MAX_THREADS or sum(others) + size_bytes > MAX_COMMENTS_BYTES:
+            raise BadComment(
+                f"a document can have up to {MAX_THREADS} threads with"
+                f" {size_text(MAX_COMMENTS_BYTES)} of comments; delete some first"
+            )
+
+    def replace(
+        self, thread: Thread | None, anchor: Anchor | None = None, *, deleted: str = ""
+    ) -> list[SubOperation]:
+        """Return the operations that store or delete the thread. By default, its anchor stays."""
+        index, column = replace(self.index, threads=dict(self.index.threads)), THREADS[self.id]
+        if thread:
+            size_bytes = len(msgspec.json.encode(thread))
+            index.threads[self.id] = Listed(self._changes + 1, size_bytes, anchor or self.anchor)
+        else:
+            index.threads.pop(self.id, None)
+        if deleted:
+            index = replace(index, deleted=(*index.deleted, deleted)[-_KEPT_DELETIONS:])
+        change = column.put(thread) if thread else column.delete()
+        return [*self._conditions, change, INDEX.put(index), COMMENT_CHANGES.add(1)]

@@ -1,0 +1,170 @@
+"""Reading and changing comments. Editors choose the ids and name the wanted state, so requests can repeat."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.documents.access import Document, Guest
+from penncloud.services.files.documents.comments.notifications import notify
+from penncloud.services.files.documents.comments.people import mentioned_names
+from penncloud.services.files.documents.comments.rows import (
+    INDEX,
+    MAX_COMMENT_CHARS,
+    MAX_MENTIONS,
+    THREADS,
+    Anchor,
+    Author,
+    BadComment,
+    Comment,
+    Index,
+    Passage,
+    StoredThread,
+    Thread,
+)
+from penncloud.services.files.documents.replica import NoSuchDocument
+from penncloud.services.files.documents.rows import COMMENT_CHANGES, HEAD
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.cells import new_id
+from penncloud.services.files.tree.entries import NoSuchEntry
+
+
+class Place(msgspec.Struct, frozen=True):
+    """A passage as an editor sees it."""
+
+    passage: Passage
+    generation: str = ""
+    anchor: Anchor | None = None
+
+
+class Listing(NamedTuple):
+    """The anchors of all threads after so many changes, and the threads that the reader lacks."""
+
+    changes: int
+    generation: str
+    anchors: dict[str, Anchor | None]
+    threads: list[Thread]
+
+
+async def list_threads(document: Document[Read], since: int) -> Listing:
+    """`since` is the `changes` of the reader's last listing, or 0. Raises NoSuchEntry."""
+    if isinstance(document.visitor, Guest) and not document.can_edit:
+        raise NoSuchEntry("this link does not show comments")
+    head, index, counter = await document.row.read_many((HEAD, INDEX, COMMENT_CHANGES))
+    if head.value is None:
+        raise NoSuchDocument
+    listed, changes = index.value_or(Index()).threads, counter.value_or(0)
+    # A restore sets the counter back.
+    new = [THREADS[key] for key, each in listed.items() if not each.change <= since <= changes]
+    threads = list(filter(None, await document.row.get_many(new))) if new else []
+    anchors = {key: each.anchor for key, each in listed.items()}
+    return Listing(changes, head.value.generation, anchors, threads)
+
+
+def may_delete(editor: Author, owner: str, comment: Comment) -> bool:
+    """Besides their own comments, users delete those of guests, and the file's owner deletes all."""
+    moderates = not editor.is_guest and (editor.name == owner or comment.author.is_guest)
+    return moderates or editor.is_same(comment.author)
+
+
+@frozen
+class Commenter:
+    """Somebody who may change the comments of a document. The methods raise FilesError."""
+
+    _trees: Trees
+    _document: Document[Edit]
+    _author: Author
+
+    async def write(
+        self, thread_id: str, comment_id: str, text: str, place: Place | None
+    ) -> list[str]:
+        """Add or edit a comment. The first of a thread has the thread's id, and needs a place.
+
+        Return the mentioned users without access. Guests do not learn who has an account.
+        """
+        new = Comment(comment_id, self._author, _check_text(text), self._trees.environment.now())
+        outsiders = await notify(
+            self._trees, self._document, *await self._store(thread_id, new, place)
+        )
+        return [] if self._author.is_guest else outsiders
+
+    @retry_on_conflict
+    async def _store(
+        self, thread_id: str, comment: Comment, place: Place | None
+    ) -> tuple[Thread, Comment]:
+        stored = await StoredThread.read(self._document.row, thread_id)
+        thread, anchor = stored.thread, None
+        if comment.id in stored.index.deleted:
+            raise _deleted()
+        if thread is None:
+            if place is None or comment.id != thread_id:
+                raise _deleted()
+            thread = Thread(place.passage.quote, place.passage, (comment,))
+            anchor = place.anchor if place.generation == stored.generation else None
+        elif old := thread.find(comment.id):
+            if not self._author.is_same(old.author):
+                raise BadComment("you can edit only your own comments")
+            if old.text == comment.text:
+                return thread, old
+            comment = replace(old, text=comment.text, is_edited=True)
+            comments = tuple(comment if each is old else each for each in thread.comments)
+            thread = replace(thread, comments=comments)
+        else:
+            thread = replace(thread, comments=(*thread.comments, comment), resolution=None)
+        stored.check_room(thread)
+        await self._document.writable_row().mutate(stored.replace(thread, anchor))
+        return thread, comment
+
+    @retry_on_conflict
+    async def delete(self, thread_id: str, comment_id: str) -> None:
+        """Delete a reply, or the first comment with its whole thread."""
+        stored = await StoredThread.read(self._document.row, thread_id)
+        if (thread := stored.thread) and (comment := thread.find(comment_id)):
+            if not may_delete(self._author, self._document.address.owner, comment):
+                raise BadComment("you can delete only your own comments")
+            others = tuple(each for each in thread.comments if each is not comment)
+            rest = None if comment_id == thread_id else replace(thread, comments=others)
+            await self._document.writable_row().mutate(stored.replace(rest, deleted=comment_id))
+
+    @retry_on_conflict
+    async def resolve(self, thread_id: str, *, is_resolved: bool) -> None:
+        stored = await StoredThread.read(self._document.row, thread_id)
+        if (thread := stored.thread) is None:
+            raise _deleted()
+        if is_resolved != bool(thread.resolution):
+            environment = self._trees.environment
+            resolution = Comment(new_id(environment), self._author, "", environment.now())
+            thread = replace(thread, resolution=resolution if is_resolved else None)
+            await self._document.writable_row().mutate(stored.replace(thread))
+        if thread.resolution:
+            await notify(self._trees, self._document, thread, thread.resolution)
+
+    @retry_on_conflict
+    async def move(self, thread_id: str, place: Place) -> None:
+        """Store where an editor has found a passage again, unless that editor's text is outdated."""
+        stored = await StoredThread.read(self._document.row, thread_id)
+        is_new = place.generation == stored.generation and place.anchor not in (None, stored.anchor)
+        if stored.thread and is_new:
+            thread = replace(stored.thread, passage=place.passage)
+            stored.check_room(thread)
+            await self._document.writable_row().mutate(stored.replace(thread, place.anchor))
+
+
+def _deleted() -> NoSuchEntry:
+    return NoSuchEntry("this comment has been deleted")
+
+
+def _check_text(text: str) -> str:
+    text = "\n".join(text.replace("\0", "").splitlines()).strip()
+    if not text:
+        raise BadComment("the comment is empty")
+    if len(text) > MAX_COMMENT_CHARS:
+        raise BadComment(f"a comment can have up to {MAX_COMMENT_CHARS:,} characters")
+    if len(mentioned_names(text)) > MAX_MENTIONS:
+        raise BadComment(f"a comment can mention up to {MAX_MENTIONS} people")
+    return text

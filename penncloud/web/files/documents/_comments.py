@@ -1,0 +1,148 @@
+"""The routes for the comments of a document, which static/js/documents/comment-threads.js calls."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Annotated, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.platform.long_work import paced
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.documents.access import Document, Guest
+from penncloud.services.files.documents.comments.people import (
+    MENTION,
+    author_of,
+    present_users,
+    readers_among,
+)
+from penncloud.services.files.documents.comments.rows import Author, Thread
+from penncloud.services.files.documents.comments.threads import (
+    Commenter,
+    Place,
+    list_threads,
+    may_delete,
+)
+from penncloud.services.identity.profiles import Person
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.files._entries import with_error_responses
+from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+
+_URL: Final = f"{DOCUMENT_URL}/comments"
+_MAX_BODY_BYTES: Final = 64 * 1024
+_Id = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-z]{1,32}\Z")]
+
+
+class _Write(msgspec.Struct):
+    thread: _Id
+    comment: _Id
+    text: str
+    place: Place | None = None
+
+
+class _Delete(msgspec.Struct):
+    thread: _Id
+    comment: _Id
+
+
+class _Resolve(msgspec.Struct):
+    thread: _Id
+    is_resolved: bool
+
+
+class _Move(msgspec.Struct):
+    thread: _Id
+    place: Place
+
+
+class CommentRoutes:
+    def __init__(self, context: WebContext) -> None:
+        self._context = context
+        self._cloud = context.cloud
+        self._trees = context.cloud.documents.trees
+
+    def mount(self, app: Application) -> None:
+        route = partial(app.route, access="public", max_body_bytes=_MAX_BODY_BYTES)
+        route(_URL)(with_error_responses(self.threads))
+        route(f"{_URL}/people")(with_error_responses(self.suggest))
+        route(f"{_URL}/write", methods=["POST"])(with_error_responses(self.write))
+        route(f"{_URL}/delete", methods=["POST"])(with_error_responses(self.delete))
+        route(f"{_URL}/resolve", methods=["POST"])(with_error_responses(self.resolve))
+        route(f"{_URL}/move", methods=["POST"])(with_error_responses(self.move))
+
+    async def threads(self, request: WebRequest, document_id: str) -> bytes:
+        document, me = await self._open(request, document_id)
+        listing = await list_threads(document, request.query.integer("since", 0, 0, 2**53))
+        render = partial(
+            self._context.part,
+            "files/document-comments-thread.html",
+            me=me,
+            can_edit=document.can_edit,
+            may_delete=partial(may_delete, me, document.address.owner),
+            people=await self._people(listing.threads, with_photos=not me.is_guest),
+            split_mentions=MENTION.split,
+        )
+        threads = [
+            {
+                "id": each.id,
+                "passage": each.passage,
+                "is_resolved": bool(each.resolution),
+                "html": str(render(thread=each)),
+            }
+            async for each in paced(self._context.environment, listing.threads)
+        ]
+        return json_response(request, listing._asdict() | {"threads": threads})
+
+    async def suggest(self, request: WebRequest, document_id: str) -> bytes:
+        document = (await open_document(self._cloud, request, document_id)).require(Edit)
+        if isinstance(document.visitor, Guest):
+            raise WebError(403, "Guests cannot search for people.")
+        typed = request.query.text("q", "")
+        people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
+        readers = await readers_among(self._trees, document.address, [x.name for x in people])
+        people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))
+        return self._context.page(
+            request, "files/document-comments-people.html", people=people, readers=readers
+        )
+
+    async def write(self, request: WebRequest, document_id: str) -> bytes:
+        commenter, body = await self._commenter(request, document_id), request.json(_Write)
+        outsiders = await commenter.write(body.thread, body.comment, body.text, body.place)
+        return json_response(request, {"without_access": outsiders})
+
+    async def delete(self, request: WebRequest, document_id: str) -> bytes:
+        commenter, body = await self._commenter(request, document_id), request.json(_Delete)
+        await commenter.delete(body.thread, body.comment)
+        return json_response(request, {})
+
+    async def resolve(self, request: WebRequest, document_id: str) -> bytes:
+        commenter, body = await self._commenter(request, document_id), request.json(_Resolve)
+        await commenter.resolve(body.thread, is_resolved=body.is_resolved)
+        return json_response(request, {})
+
+    async def move(self, request: WebRequest, document_id: str) -> bytes:
+        commenter, body = await self._commenter(request, document_id), request.json(_Move)
+        await commenter.move(body.thread, body.place)
+        return json_response(request, {})
+
+    async def _open(self, request: WebRequest, document_id: str) -> tuple[Document[Read], Author]:
+        document = await open_document(self._cloud, request, document_id)
+        secret = request.getHeader("x-guest-secret") or ""
+        return document, await author_of(self._trees.table, document.visitor, secret)
+
+    async def _commenter(self, request: WebRequest, document_id: str) -> Commenter:
+        document, author = await self._open(request, document_id)
+        return Commenter(self._trees, document.require(Edit), author)
+
+    async def _people(self, threads: list[Thread], *, with_photos: bool) -> dict[Author, Person]:
+        """Return the profiles of the authors whose accounts still exist."""
+        names = {x.author.name for each in threads for x in each.events if not x.author.is_guest}
+        profiles = await self._cloud.people.get_many(sorted(names))
+        return {
+            each: profiles[each.name] if with_photos else replace(profiles[each.name], photo="")
+            for each in await present_users(self._trees.table, names)
+        }
