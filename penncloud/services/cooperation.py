@@ -6,9 +6,10 @@ find it with `Common.offered`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from typing import Protocol
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final, NamedTuple, Protocol
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.notifications import News, Notification
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.identity.rows import Group
@@ -76,3 +77,46 @@ class BackupSetup(Protocol):
 class BirthdayCalendar(Protocol):
     async def show(self, user: str, birthdays: Collection[tuple[str, int, int, int]]) -> None:
         """Show just these names, years (0 if unknown), months and days, as far as limits allow."""
+
+
+# `OWNER/ID` follows.
+DOCUMENT_PATH: Final = "/file/edit?id="
+
+
+class CannotCreateDocument(PennCloudError):
+    """The message gives the reason to the user."""
+
+
+class Document(NamedTuple):
+    """A Markdown file. `path` and `url` lead to its editor."""
+
+    name: str
+    path: str
+    url: str
+
+
+class DocumentFolder(NamedTuple):
+    """The folder for the documents of an audience, see `identity.audiences`."""
+
+    audience: str
+    label: str  # names the audience in lists of shares
+    name: str
+    parent: str = ""  # the name of a folder in the creator's root
+    team: str = ""  # a group whose team folder is used instead, if the creator can edit it
+    needs_owner: bool = False  # a folder gets no more documents once its owner has left
+
+
+class SharedDocuments(Protocol):
+    async def create(
+        self, user: str, folder: DocumentFolder, title: str, token: str = ""
+    ) -> Document:
+        """Create an empty document once for each token, or without a token once for each title.
+
+        The caller checks the user's right. Raises CannotCreateDocument, QuotaExceeded.
+        """
+
+    async def find(self, audience: str, urls: Iterable[str]) -> Document | None:
+        """Return the first of some documents that still exists and is shared with an audience."""
+
+    async def audience_changed(self, prefix: str) -> None:
+        """Make open editors check their rights, after people may have left the audiences with a prefix."""

@@ -227,7 +227,7 @@ root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => a
 root.querySelector('[data-tool="new-note"]').addEventListener("click", () => attempt(async () => {
   const folder = listing.folder;
   const created = await askName({
-    title: "New note", label: "Name", value: "Note.md", action: "Create",
+    title: "New document", label: "Name", value: "Document.md", action: "Create",
     act: (name) => postJson("/file/note", { folder, name }),
   });
   if (created) {

@@ -28,6 +28,9 @@ from penncloud.services.calendars.cells import (
     VISITED,
 )
 from penncloud.services.calendars.ical.components import clean_text
+from penncloud.services.calendars.notes_index import (
+    audiences_of_owner,
+)
 from penncloud.services.calendars.task_index import add_tasks
 from penncloud.services.calendars.time_index import add_days
 from penncloud.services.calendars.view import (
@@ -50,6 +53,7 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.collections.store import Collections
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
@@ -228,6 +232,11 @@ class Calendars:
         for grant in await self._common.grants.given(FEATURE, view.owner):
             if grant.item in (view.collection.id, busy_item(view.collection)):
                 await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)
+        await self.report_ended_rights(view.owner)
+
+    async def report_ended_rights(self, owner: str) -> None:
+        """Make the open notes of an owner's events check who can still change these events."""
+        await self._common.offered(SharedDocuments).audience_changed(audiences_of_owner(owner))
 
     async def clean_up(self, owner: str) -> float | None:
         """The handler of `CLEANUP`."""

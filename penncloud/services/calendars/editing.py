@@ -38,6 +38,10 @@ from penncloud.services.calendars.ical.times import (
     wall_clock,
     zone_of,
 )
+from penncloud.services.calendars.notes_index import (
+    AUDIENCE_KEY,
+    audience_name,
+)
 from penncloud.services.calendars.view import (
     FIRST_UID,
     ORGANIZER,
@@ -50,6 +54,7 @@ from penncloud.services.calendars.view import (
 )
 from penncloud.services.collections.collections import etag_of
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.store.table import Unavailable
 
 Scope: TypeAlias = Literal["this", "following", "all"]
@@ -125,7 +130,12 @@ class Editor:
             item = await _split(view, item, earlier, new)
         elif new is not content:
             item = await view.put(name, new, item.etag)
-        return await _move(view, item, destination) if destination else item
+        if destination is None:
+            return item
+        moved = await _move(view, item, destination)
+        if audience := item.notes.get(AUDIENCE_KEY):
+            await self._common.offered(SharedDocuments).audience_changed(audience_name(audience))
+        return moved
 
     async def delete(
         self,
@@ -330,6 +340,8 @@ async def _split(
     # This note lets other members of a group send the invitations in the name of the organizer.
     notes = {ORGANIZER: item.notes[ORGANIZER]} if ORGANIZER in item.notes else {}
     notes[FIRST_UID] = item.notes.get(FIRST_UID, item.uid)
+    if AUDIENCE_KEY in item.notes:
+        notes[AUDIENCE_KEY] = item.notes[AUDIENCE_KEY]
     stored = await _inherit(view, name, await _stored_data(view, item.name), notes)
     try:
         await view.put(item.name, earlier, item.etag)

@@ -19,6 +19,7 @@ from penncloud.services.calendars.calendars import (
 )
 from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, PERSONAL_ROWS
 from penncloud.services.calendars.editing import Editor
+from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import exported_files, hand_over, remove_personal
 from penncloud.services.calendars.link_administration import CalendarLinks
@@ -32,7 +33,7 @@ from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.tasks import Tasks
 from penncloud.services.common import Common
-from penncloud.services.cooperation import NoticeSender, Post
+from penncloud.services.cooperation import NoticeSender, Post, SharedDocuments
 
 
 class CalendarsFeature(Feature):
@@ -51,6 +52,8 @@ class CalendarsFeature(Feature):
         self.scheduling: Scheduling = Scheduling(common, self.calendars, common.offered(Post))
         self._search = EventSearch(common, self.calendars)
         self.editor = Editor(common)
+        self.notes = EventNotes(common.offered(SharedDocuments), self.editor)
+        self._audiences = EventAudiences(common, self.calendars, self.scheduling.addresses)
         self.tasks = Tasks(common.environment)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
@@ -64,7 +67,7 @@ class CalendarsFeature(Feature):
         return CalendarNotifications(self.calendars)
 
     def offers(self) -> Sequence[object]:
-        return self.scheduling.reception, Birthdays(self.calendars)
+        return self.scheduling.reception, Birthdays(self.calendars), self._audiences
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {

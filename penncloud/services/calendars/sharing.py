@@ -110,11 +110,14 @@ class CalendarSharing:
                     await resume_reminders(common, user)
             if name not in known:
                 await self._notify(view, name, right)
+        if known.intersection(names):
+            await self._calendars.report_ended_rights(view.owner)
 
     async def unshare(self, view: CalendarView[BusyTimes], name: str) -> None:
         """End the share with a user or group. Doing it again is no error."""
         for item in _grant_items(view.require(Manage)):
             await self._common.grants.revoke(FEATURE, view.owner, item, name)
+        await self._calendars.report_ended_rights(view.owner)
 
     async def can_leave(self, view: CalendarView[BusyTimes]) -> bool:
         """Return whether the calendar is shared with the user by name. This needs no right."""
@@ -128,6 +131,7 @@ class CalendarSharing:
             raise NotAllowed(f"“{view.title}” is not shared with you by name; you can hide it")
         for item in (view.collection.id, busy_item(view.collection)):
             await self._common.grants.revoke(FEATURE, view.owner, item, view.user)
+        await self._calendars.report_ended_rights(view.owner)
 
     async def end_own_shares(self, group_name: str, user: str) -> None:
         """Remove the shares that a former manager has made for themselves, which give no right."""

@@ -40,6 +40,12 @@ from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, Uns
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.todos import is_done
+from penncloud.services.calendars.notes_index import (
+    AUDIENCE_KEY,
+    audience_key,
+    document_urls,
+    index_key,
+)
 from penncloud.services.calendars.task_index import (
     first_tasks,
     has_task_index,
@@ -441,6 +447,9 @@ class CalendarView(Generic[_Checked_co]):
             | task_entries(content)
             | word_entries(content, kept.get(AUTHOR, ""))
         )
+        if document_urls(content):
+            kept[AUDIENCE_KEY] = audience_key(self.collection, content.uid, kept)
+            index[index_key(kept[AUDIENCE_KEY])] = b""
         return Put(name, content.uid, content.data, index, kept)
 
     async def write(

@@ -24,10 +24,12 @@ from penncloud.services.chat.model import (
     INFO,
     MEMBERS,
     Channel,
+    audience_of,
     by_people,
     channel_row,
 )
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.groups import group_members
 
 CHANNEL_DELETION: Final = JobKind("chat-deletion", "Deletes the data of a deleted channel.")
@@ -58,6 +60,7 @@ class ChannelDeletion:
         self._table = common.table
         self._jobs = common.jobs
         self._channels = channels
+        self._documents = common.offered(SharedDocuments)
         self._lists = lists
         self._cleanups = cleanups
 
@@ -71,6 +74,7 @@ class ChannelDeletion:
             await row.mutate([*info.replace(None), _DELETED.put(info.value)])
         if channel := await row.get(_DELETED):
             await self._release_names(channel)
+            await self._documents.audience_changed(audience_of(channel_id))
 
     async def delete_data(self, channel_id: str) -> None:
         """Handle the job `CHANNEL_DELETION`."""

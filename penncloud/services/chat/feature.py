@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
@@ -20,6 +20,7 @@ from penncloud.services.chat.channels.overview import Overview
 from penncloud.services.chat.channels.threads import THREAD_ROWS
 from penncloud.services.chat.channels.unread import UnreadCounts
 from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
+from penncloud.services.chat.documents import ChannelAudiences, ChannelDocuments
 from penncloud.services.chat.group_channels import GroupChannels
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING, Indexer
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY, GENERAL_ID
@@ -39,6 +40,7 @@ from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
 from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.groups import find_group
 
 
@@ -72,6 +74,9 @@ class ChatFeature(Feature):
         self._notifier = Notifier(common, self.channels, self.lists)
         self.messages = Messages(common, self.channels, self._notifier, self.attachments)
         self.forwarding = Forwarding(common.people, self.messages, self.attachments)
+        self.documents = ChannelDocuments(
+            common.offered(SharedDocuments), self.channels, self.messages
+        )
         self.webhooks = Webhooks(common, self.channels, self.lists, self.messages)
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
@@ -86,6 +91,9 @@ class ChatFeature(Feature):
 
     def notification_source(self) -> Source:
         return ChatNotifications(self._table, self.lists, self._environment.now)
+
+    def offers(self) -> Sequence[object]:
+        return (ChannelAudiences(self._table, self.channels),)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {

@@ -238,6 +238,11 @@ def _row_key(channel_id: str) -> str:
     return "main" if channel_id == GENERAL_ID else channel_id
 
 
+def audience_of(channel_id: str) -> str:
+    """Return the name under which files are shared with the members of a channel."""
+    return f"chat:{channel_id}"
+
+
 def notification_prefix(channel_id: str) -> str:
     """Return what precedes the id of a message in the key of its notification."""
     return f"chat/{channel_id}/"

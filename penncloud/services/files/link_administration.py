@@ -103,6 +103,7 @@ class FileLinks:
                 last_day=link.last_day,
                 upload_only=link.can_upload,
                 can_add=link.can_add,
+                can_edit=link.can_edit,
                 created=utc_time(link.created),
             )
             for link, is_off in zip(links, suspended, strict=True)

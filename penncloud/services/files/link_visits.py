@@ -47,6 +47,7 @@ async def confirm_link(files: Files, link: Link) -> None:
         current.password_hash not in ("", link.password_hash)
         or current.can_upload != link.can_upload
         or (link.can_add and not current.can_add)
+        or (link.can_edit and not current.can_edit)
         or (current.hides_download and not link.hides_download)
     ):
         raise NoSuchLink

@@ -38,6 +38,7 @@ from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Sha
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, Item
 from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.identity.groups import find_group
 
@@ -102,6 +103,8 @@ class Ending:
 
     @property
     def text(self) -> str:
+        if isinstance(self.access, Share) and self.access.audience:
+            return f"The share of “{self.path}” with the people of “{self.access.terms.label}”"
         if isinstance(self.access, Share):
             return f"The share of “{self.path}” with {self.access.user}"
         label = f" ({self.access.label})" if self.access.label else ""
@@ -336,6 +339,7 @@ class Sharing:
             can_upload=can_upload,
             creator=user if origin.team else "",
             can_add=chosen.can_add,
+            can_edit=chosen.can_edit,
             hides_download=chosen.hides_download,
             note=chosen.note,
             label=chosen.label,
@@ -402,6 +406,8 @@ class Sharing:
         self, user: str, origin: Origin, entry: Entry, name: str
     ) -> tuple[str, ...] | None:
         """Return the members of a group, or None for a user. Raises CannotShare."""
+        if name == AUDIENCE:
+            raise CannotShare("the share with a channel or event can only be removed")
         # A member could keep access through such a share after leaving the group.
         members = origin.team.group.members if origin.team else ()
         if members and (name in (user, origin.owner) or (entry.is_team_folder and name in members)):

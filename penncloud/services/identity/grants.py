@@ -10,6 +10,8 @@ find the grant. It is written first. Version 0.3, which grants only to users, wr
 A grant gives nothing to a member who has made or saved it for a group, not even through another group.
 Otherwise, that member would keep access after leaving. For everybody else it stays.
 
+An item can have one grant to an audience, see `audiences`. It has no index cell.
+
 An expired grant gives nothing, whether or not its cell has been deleted yet.
 """
 
@@ -19,6 +21,7 @@ import hashlib
 import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import compress
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -26,7 +29,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.concurrency import both, gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import (
@@ -46,6 +49,7 @@ from penncloud.services.base.records import (
 )
 from penncloud.services.base.rights import Right
 from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
+from penncloud.services.identity.audiences import AUDIENCE, Audiences
 from penncloud.services.identity.groups import (
     INDEX_MEMBERSHIPS,
     Groups,
@@ -61,6 +65,7 @@ GRANT_ROWS: Final = RowKind(
     "The rights that an owner has given, and an index of those that it has received.",
 )
 _GROUP: Final = "@"
+_AT_ONCE: Final = 16
 
 
 class CannotGrant(PennCloudError):
@@ -114,6 +119,7 @@ class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
     maker: str = ""  # a member of the owner, or the owner; version 0.4 stores none
     earlier_makers: tuple[str, ...] = ()  # have saved it before `maker`
     terms: Terms = NO_TERMS
+    audience: str = ""  # its name, if the grantee is `AUDIENCE`
 
     @property
     def makers(self) -> set[str]:
@@ -199,6 +205,10 @@ class Grants:
         self._migrations = migrations
         self._features = features
 
+    @property
+    def audiences(self) -> Audiences:
+        return Audiences(self._features)
+
     def through(self, table: Table) -> Grants:
         """Return the same grants, which are read and changed through a view of the table."""
         return Grants(
@@ -261,7 +271,7 @@ class Grants:
         A new member of a group has its rights here only when `Groups.follow` has ended.
         """
         groups = await self._groups.candidates(user) if items else []
-        names = [user, *(_GROUP + group for group in groups)]
+        names = [user, *(_GROUP + group for group in (*groups, AUDIENCE))]
         without_account: set[str] = set()
 
         async def read(owner: str) -> list[Grant]:
@@ -283,7 +293,10 @@ class Grants:
             ]
 
         grants = [grant for each in await gather(map(read, items)) for grant in each]
-        decisive = {each.grantee for each in grants if each.is_group} | without_account
+        asked = [each for each in grants if each.audience]
+        answers = await gather_limited(_AT_ONCE, (self._is_member(each, user) for each in asked))
+        included = {each.audience for each in compress(asked, answers)}
+        decisive = {x.grantee for x in grants if x.is_group and not x.audience} | without_account
         found = {each.name: each for each in await self._groups.find_all(sorted(decisive))}
         joined = {name: each for name, each in found.items() if user in each.members}
         rights: dict[tuple[str, str], Access] = {}
@@ -291,7 +304,8 @@ class Grants:
             right = Right.MANAGE if owner == user else member_right(joined.get(owner), user)
             rights |= {(owner, item): Access(right) for item in items[owner]}
         for grant in grants:
-            if self._counts(grant, user) and (not grant.is_group or grant.grantee in joined):
+            applies = not grant.is_group or grant.grantee in joined or grant.audience in included
+            if applies and self._counts(grant, user):
                 key = grant.owner, grant.item
                 rights[key] = Access(rights[key].inherent, (*rights[key].grants, grant))
         off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
@@ -319,11 +333,15 @@ class Grants:
                 for each in grants
                 if each.item == item and each.right > complete
             ]
-            members = await gather(group_members(self._table, each.grantee) for each in better)
-            for grant, users in zip(better, members, strict=True):
-                if user in users and self._counts(grant, user):
-                    found.append(grant)
+            answers = await gather(self._is_member(each, user) for each in better)
+            found += [each for each in compress(better, answers) if self._counts(each, user)]
         return tuple(found)
+
+    async def _is_member(self, grant: Grant, user: str) -> bool:
+        """Return whether a user belongs to the group or audience of a grant."""
+        if grant.audience:
+            return await self.audiences.includes(grant.audience, user)
+        return user in await group_members(self._table, grant.grantee)
 
     def _counts(self, grant: Grant, user: str) -> bool:
         """Return whether a grant to a user, or to one of the user's groups, gives its right at present."""
@@ -392,6 +410,24 @@ class Grants:
             await self.revoke(feature, owner, replaces, grantee)
         return live is None
 
+    async def give_to_audience(
+        self, feature: str, owner: str, item: str, audience: str, label: str
+    ) -> None:
+        """Let an audience edit an item. Raises CannotGrant."""
+        if len(await self.given(feature, owner)) >= MAX_GRANTS:
+            raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
+        now, terms = self._environment.now(), Terms(label=label)
+        await self._put(
+            feature, Grant(now, True, owner, item, AUDIENCE, True, terms=terms, audience=audience)
+        )
+
+    async def wake_watchers(self, feature: str, owner: str, item: str) -> None:
+        """Write the grant to an audience again, because its people are not in the `watched_rows`."""
+        row, given = self._open(feature, owner)
+        if slot := await row.read(given[item, _GROUP + AUDIENCE]):
+            with suppress(Conflict):
+                await row.mutate(slot.replace(slot.value))
+
     async def delete_if_expired(self, feature: str, grant: Grant) -> None:
         """Delete an expired grant, unless it has been renewed."""
         row, given = self._open(feature, grant.owner)
@@ -407,7 +443,7 @@ class Grants:
 
     async def revoke(self, feature: str, owner: str, item: str, grantee: str) -> None:
         """End a grant to a user or group. Revoking it again is no error."""
-        if is_valid_name(grantee):
+        if is_valid_name(grantee) or grantee == AUDIENCE:
             row, given = self._open(feature, owner)
             loaded = await row.load(self._limit_columns(feature, [item]))
             for name in (grantee, _GROUP + grantee):
@@ -469,7 +505,8 @@ class Grants:
         names = [each.grantee for each in grants if each.is_group]
         members = await gather(group_members(self._table, name) for name in names)
         group = None if account else await find_group(self._table, owner)
-        state = grants, members, group, account is not None and account.disabled
+        audiences = [await self.audiences.stamp(x.audience) for x in grants if x.audience]
+        state = grants, members, audiences, group, account is not None and account.disabled
         return hashlib.sha256(msgspec.json.encode(state)).hexdigest()
 
     def watched_rows(self, feature: str, owner: str) -> tuple[bytes, ...]:
@@ -535,7 +572,8 @@ class Grants:
             await row.put(given[grant.item, _stored_name(grant)], grant)
 
     async def _add_to_index(self, feature: str, grant: Grant) -> None:
-        await self._index(grant.grantee).mark(_RECEIVED[feature, grant.owner, grant.item])
+        if not grant.audience:
+            await self._index(grant.grantee).mark(_RECEIVED[feature, grant.owner, grant.item])
 
     def _index(self, grantee: str) -> Row:
         return GRANT_ROWS.open(self._table, grantee)

@@ -42,6 +42,7 @@ class LinkInfo(msgspec.Struct, frozen=True):
     last_day: date | None = None
     upload_only: bool = False
     can_add: bool = False
+    can_edit: bool = False
 
     @property
     def position(self) -> str:

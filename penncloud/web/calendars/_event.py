@@ -10,6 +10,7 @@ from attrs import frozen
 
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.editing import Scope
+from penncloud.services.calendars.event_notes import can_add_notes
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import BadEvent, EventFields, alarms_of
@@ -22,12 +23,13 @@ from penncloud.services.calendars.scheduling.proposals import open_proposals
 from penncloud.services.calendars.scheduling.reception import Copy
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
+from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.web.calendars._attendees import guests_of, refusal_text
 from penncloud.web.calendars._listing import NO_TITLE, event_path, lasting_path, listed_of, local
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
-from penncloud.web.core.application import Application
+from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -96,6 +98,8 @@ class EventPages(Pages):
         for action in (self.move, self.answer, self.proposal, self.reminders, self.delete):
             path = f"/calendar/<key>/{action.__name__}/<path:name>"
             app.route(path, methods=["POST"], errors=ERRORS)(action)
+        errors = {**ERRORS, CannotCreateDocument: 409}
+        app.route("/calendar/<key>/notes/<path:name>", methods=["POST"], errors=errors)(self.notes)
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         opened, zone = await open_event(self._context, request, key, name), time_zone(request)
@@ -109,6 +113,7 @@ class EventPages(Pages):
             event.text("LOCATION"), event.text("DESCRIPTION"), meeting
         )
         can_edit = view.can_write and not item.is_masked and item.content.kind == "VEVENT"
+        notes = self._cloud.feature(CalendarsFeature).notes
         return self._context.page(
             request,
             "calendars/event.html",
@@ -122,6 +127,7 @@ class EventPages(Pages):
             description=description,
             meeting=meeting,
             attachments=attachments_of(event),
+            offers_notes=can_add_notes(view, item) and not await notes.find(view, item),
             link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
             repetition=repetition_text(item.content.series),
@@ -191,6 +197,11 @@ class EventPages(Pages):
         readers = self._cloud.feature(CalendarsFeature).reminders.of_readers
         await readers.choose(opened.view, opened.item, chosen_minutes(request.form()))
         return done(request, "Reminders saved", opened.day(time_zone(request)))
+
+    async def notes(self, request: WebRequest, key: str, name: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        document = await self._cloud.feature(CalendarsFeature).notes.create(view, name)
+        return see_other(request, document.path)
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)

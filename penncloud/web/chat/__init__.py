@@ -9,6 +9,7 @@ from penncloud.web.chat import (
     _board,
     _channels,
     _composing,
+    _documents,
     _live,
     _posting,
     _previews,
@@ -29,6 +30,7 @@ def mount(app: Application, context: WebContext) -> None:
     _board.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
+    _documents.mount(app, context)
     _posting.mount(app, context)
     _previews.mount(app, context)
     _views.mount(app, context)

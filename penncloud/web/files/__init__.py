@@ -86,7 +86,7 @@ def mount(app: Application, context: WebContext) -> None:
 
 def _mount_addresses(app: Application, context: WebContext) -> None:
     addresses, requests = Addresses(context), RequestPages(context)
-    for prefix in ("/f/", "/files/"):
+    for prefix in ("/f/", "/files/", "/file/edit"):
         context.link_previews.add(prefix, addresses.describe_link)
     for method, url, function in (
         ("GET", "/f/<owner>/<entry_id>", addresses.show),

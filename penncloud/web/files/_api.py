@@ -50,6 +50,7 @@ class NewLink(Body, frozen=True):
     """A link works until the end of `last_day` in your time zone, or in UTC if you have none.
 
     With `upload_only`, visitors can only add files. With `can_add`, they can see the folder and add files.
+    With `can_edit`, they can change text files in the editor. `upload_only` switches both off.
     They see the `note`, but not the `label`.
     """
 
@@ -58,6 +59,7 @@ class NewLink(Body, frozen=True):
     last_day: date | None = None
     upload_only: bool = False
     can_add: bool = False
+    can_edit: bool = False
     hide_download: bool = False
     note: _Note = ""
     label: _Label = ""
@@ -70,6 +72,7 @@ class LinkChange(Body, frozen=True):
     last_day: date | UnsetType | None = UNSET
     upload_only: bool | UnsetType = UNSET
     can_add: bool | UnsetType = UNSET
+    can_edit: bool | UnsetType = UNSET
     hide_download: bool | UnsetType = UNSET
     note: _Note | UnsetType = UNSET
     label: _Label | UnsetType = UNSET
@@ -93,6 +96,7 @@ class Link(msgspec.Struct):
     creator: str | None
     is_suspended: bool
     can_add: bool
+    can_edit: bool
     hide_download: bool
     note: str
     label: str
@@ -176,7 +180,11 @@ async def _entry(call: Call, path: str) -> Entry:
 
 def _options(body: NewLink | LinkChange) -> Options:
     return Options(
-        can_add=body.can_add, hides_download=body.hide_download, note=body.note, label=body.label
+        can_add=body.can_add,
+        can_edit=body.can_edit,
+        hides_download=body.hide_download,
+        note=body.note,
+        label=body.label,
     )
 
 
@@ -194,6 +202,7 @@ def _link(call: Call, given: Given[StoredLink]) -> Link:
         creator=link.creator or None,
         is_suspended=given.is_orphaned,
         can_add=link.can_add,
+        can_edit=link.can_edit,
         hide_download=link.hides_download,
         note=link.note,
         label=link.label,

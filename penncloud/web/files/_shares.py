@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import date
@@ -17,10 +16,10 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.files.home.home import share_of
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
 from penncloud.services.files.link_visits import LinkPasswords, confirm_link
 from penncloud.services.files.shares.links import (
-    Link,
     NoSuchLink,
     OpenLink,
     is_orphaned,
@@ -41,12 +40,13 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import FilePages, describe, names_of, url_of
+from penncloud.web.files._entries import FilePages, describe, icon, names_of, url_of
+from penncloud.web.files._link_cookies import is_unlocked, set_unlocked
 from penncloud.web.files._previews import requested_preview
 from penncloud.web.files._uploads import FormUpload
 from penncloud.web.files._zip import send_zip
+from penncloud.web.files.documents import guest_editor
 
-_DAY_S: Final = 86_400
 _PAGE_ENTRIES: Final = 500
 
 
@@ -146,6 +146,7 @@ class ShareDialog(FilePages):
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
             entry=entry,
+            is_text=_is_text(entry),
             folder_url=url_of(folder.names),
             address=origin + await home.address(entry),
             link_url=f"{origin}/s/",
@@ -199,7 +200,8 @@ def _options(form: Form) -> Options:
         note=form.text("note", "") if _has_field(form, "note") else UNSET,
         label=form.text("label") if "label" in form.fields else UNSET,
         edits=[use for use in EDITS if use in form.all("edits")] if form.all("edits") else UNSET,
-        can_add=form.text("access", "") == "add",
+        can_add=form.text("access", "") in ("add", "add-edit"),
+        can_edit=form.text("access", "") in ("edit", "add-edit"),
     )
 
 
@@ -218,7 +220,7 @@ class LinkPages(FilePages):
         opened = await self._cloud.files.open_link(token)
         wants_view = bool(request.query.text("view", ""))
         wants_content = wants_view or bool(request.query.text("download", ""))
-        if not await self._is_unlocked(request, opened):
+        if not await is_unlocked(self._cloud, request, opened.link):
             if wants_content:
                 raise WebError(403, "Enter the password of the link first.")
             return await self._password_page(request, opened)
@@ -236,13 +238,7 @@ class LinkPages(FilePages):
             if wants_content:
                 await send_content(request, tree, entry, wants_view)
                 return None
-            file = _describe(opened, entry, names[:-1])
-            preview = await requested_preview(
-                self._context, request, tree, entry, file, folder_url=_url(opened, names[:-1])
-            )
-            if preview is not None:
-                return preview
-            return await self._page(request, opened, "file", entry, file=file)
+            return await self._file_page(request, opened, entry, names[:-1])
         if wants_content:
             await send_zip(request, tree, entry.name, [entry])
             return None
@@ -258,27 +254,20 @@ class LinkPages(FilePages):
             return await self._password_page(request, opened, sentence(error))
         if not is_correct:
             return await self._password_page(request, opened, "Incorrect password.")
-        cookie = await self._cloud.authenticator.tokens.create(
-            "link", _unlocked(opened.link), _DAY_S
-        )
-        request.set_cookie(_cookie_name(token), cookie, _DAY_S)
+        await set_unlocked(self._cloud, request, opened.link)
         return see_other(request, f"/s/{token}")
 
     async def upload(self, request: WebRequest, token: str) -> bytes:
         """Add the files of a form to the folder of a link that accepts them."""
         opened = await self._cloud.files.open_link(token)
-        if not opened.link.accepts_files or not await self._is_unlocked(request, opened):
+        if not opened.link.accepts_files or not await is_unlocked(
+            self._cloud, request, opened.link
+        ):
             raise WebError(403, "You can't upload files here.")
         request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
         form = FormUpload(request, Uploads(opened.require(Edit).tree).start, opened.entry.id)
         stored = await form.receive()
         return await self._page(request, opened, "upload", opened.entry, stored=stored)
-
-    async def _is_unlocked(self, request: WebRequest, opened: OpenLink[Read]) -> bool:
-        if not opened.link.password_hash:
-            return True
-        cookie = request.cookie(_cookie_name(opened.link.token))
-        return await self._cloud.authenticator.tokens.read("link", cookie) == _unlocked(opened.link)
 
     async def _password_page(
         self, request: WebRequest, opened: OpenLink[Read], problem: str = ""
@@ -286,6 +275,26 @@ class LinkPages(FilePages):
         return await self._page(
             request, opened, "password", opened.entry, problem=problem, problem_status=200
         )
+
+    async def _file_page(
+        self, request: WebRequest, opened: OpenLink[Read], entry: Entry, names: Sequence[str]
+    ) -> bytes:
+        """Return the editor, a preview or the page of a file. `names` is the path of its folder."""
+        file, folder_url = _describe(opened, entry, names), _url(opened, names)
+        opens_editor = "edit" in file and not opened.entry.is_folder
+        close_url = f"{folder_url}?edit=0" if opens_editor else folder_url
+        edit = request.query.text("edit", "")
+        if edit == "1":
+            return await guest_editor(self._context, request, opened, entry, close_url)
+        preview = await requested_preview(
+            self._context, request, opened.tree, entry, file, folder_url=close_url
+        )
+        if preview is not None:
+            return preview
+        if opens_editor and not edit:
+            with suppress(WebError):  # Only its name is that of a text.
+                return await guest_editor(self._context, request, opened, entry, close_url)
+        return await self._page(request, opened, "file", entry, file=file)
 
     async def _folder_page(
         self, request: WebRequest, opened: OpenLink[Read], folder: Folder, entry: Entry
@@ -325,22 +334,21 @@ class LinkPages(FilePages):
 def _describe(opened: OpenLink[Read], entry: Entry, names: Sequence[str]) -> dict[str, Any]:
     """Return an entry for the pages of a link. `names` is its path below the shared folder."""
     path = (*names, entry.name) if opened.entry.is_folder else ()
-    return describe(entry, tuple(names), _url(opened, path))
+    url = _url(opened, path)
+    described = describe(entry, tuple(names), url)
+    if opened.link.can_edit and _is_text(entry):
+        return described | {"edit": f"{url}?edit=1"}
+    return described
+
+
+def _is_text(entry: Entry) -> bool:
+    """Return whether the name and size of a file suit the editor."""
+    return icon(entry.name, entry.is_folder) == "text" and entry.size <= MAX_NOTE_BYTES
 
 
 def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:
     """Return the address of a link, or of a path below its folder."""
     return "/".join((f"/s/{opened.link.token}", *(quote(name, safe="") for name in names)))
-
-
-def _unlocked(link: Link) -> str:
-    """Return the value of the cookie for a link whose password was entered. A new password changes it."""
-    digest = hashlib.sha256(link.password_hash.encode()).hexdigest()
-    return f"{link.token}.{digest[:16]}"
-
-
-def _cookie_name(token: str) -> str:
-    return f"link-{token[:8]}"
 
 
 def parse_day(text: str) -> date | None:

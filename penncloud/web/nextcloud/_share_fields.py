@@ -71,12 +71,14 @@ class ShareFields:
     def of_link(self, old: Link | None) -> dict[str, Any]:
         """Return the settings for `Sharing.create_link`, or with `old` for `change_link`. Raises WebError."""
         sent, wants_uploads = self._permissions(), self._flag("publicUpload")
-        if sent & (_CHANGE | _DELETE):
+        if sent & _DELETE:
             if sent & _ADD and sent & _READ:
                 raise WebError(
-                    400, "Visitors of a link can add files, but not change or delete them."
+                    400, "Visitors of a link can add files and edit texts, but not delete files."
                 )
-            self.warnings.append("Visitors of a link cannot change or delete files.")
+            self.warnings.append("Visitors of a link cannot delete files.")
+        if sent & _CHANGE and not sent & _READ:
+            self.warnings.append("Visitors can edit texts only with the permission to view them.")
         bits = sent or (link_permissions(old) if old else _READ)
         if wants_uploads and not self._entry.is_folder:
             self.warnings.append("Only folders can receive files.")
@@ -99,7 +101,9 @@ class ShareFields:
             "last_day": None if old is None and last_day is UNSET else last_day,
             "allows_past": True,
             "password": "" if old is None and password is UNSET else password,
-            "options": self._options(hides, can_add=bool(bits & _ADD)),
+            "options": self._options(
+                hides, can_add=bool(bits & _ADD), can_edit=bool(bits & _CHANGE and bits & _READ)
+            ),
         }
 
     def _options(self, hides_download: bool | UnsetType, **more: Any) -> Options:
@@ -160,7 +164,8 @@ def _hides(is_hidden: bool, switch: bool | None, other: bool | None) -> bool | U
 
 
 def link_permissions(link: Link) -> int:
-    return (0 if link.can_upload else _READ) | (_ADD if link.accepts_files else 0)
+    bits = (0 if link.can_upload else _READ) | (_ADD if link.accepts_files else 0)
+    return bits | (_CHANGE if link.can_edit else 0)
 
 
 def share_permissions(entry: Entry, denied: Collection[str], *, can_edit: bool) -> int:

@@ -221,7 +221,9 @@ def _describe(
         return described | {
             "share_type": WITH_GROUP if share.is_group else WITH_USER,
             "share_with": share.user,
-            "share_with_displayname": people[share.user].label,
+            "share_with_displayname": share.terms.label
+            if share.audience
+            else people[share.user].label,
             "permissions": share_permissions(entry, share.terms.denied, can_edit=share.can_edit),
         }
     return described | {

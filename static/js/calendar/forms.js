@@ -73,6 +73,9 @@ function prepare(content, url, onSubmit) {
   content.addEventListener("click", copyLink);
   let isSending = false;
   content.addEventListener("submit", (event) => {
+    if (event.target.matches("[data-leaves]")) {
+      return; // It leads to another part of the cloud.
+    }
     event.preventDefault();
     if (isSending) {
       return;

@@ -185,6 +185,7 @@ EVENTS = [
     changes(
         f"POST {PAGE}/move/$event etag=$etag&start=2023-11-16T10:00&end=2023-11-16T11:00", EDIT
     ),
+    changes(f"POST {PAGE}/notes/$event", EDIT),
     changes(f"POST {PAGE}/delete/$event etag=$etag", EDIT),
     changes(f'PATCH {API}/events/$event(|?move_to=default) {{"title": "New"}}', EDIT),
     changes(f"DELETE ({API}/events|{DAV})/$event", EDIT),

@@ -106,6 +106,8 @@ MESSAGES = [
     changes(f'POST {PAGE}/messages/$message/reactions {{"emoji": "\\u2705", "on": true}}', EDIT),
     changes(f'POST {PAGE}/messages/$latest/pin {{"on": true}}', EDIT),
     changes(f"POST {PAGE}/typing", EDIT),
+    does(f"GET {PAGE}/document", EDIT),
+    changes(f"POST {PAGE}/document id=$fresh&title=Plan", EDIT),
     does(f'POST {PAGE}/(read|unread) {{"message": "$message"}}', EDIT),
     does(f"POST {PAGE}/level level=muted", EDIT),
     does(f'POST {PAGE}/attachments(?name=a.txt text|/copy {{"path": "root/mine.txt"}})', EDIT),

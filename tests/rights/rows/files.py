@@ -231,7 +231,7 @@ SHARES = [
     sees("GET /api/v1/shares", SHARE, shows="$share"),
     changes('POST /api/v1/shares {"path": "/$path", "recipient": "newcomer"}', SHARE),
     changes('POST /api/v1/links {"path": "/$path"}', SHARE),
-    changes('PATCH /api/v1/links/$link {"upload_only": true}', SHARE),
+    changes('PATCH /api/v1/links/$link {"(upload_only|can_edit)": true}', SHARE),
     changes("DELETE /api/v1/(links/$link|shares/$share)", SHARE),
     sees(f"GET {SHARING}/shares?path=/$path", SHARE, shows="$link"),
     sees(f"GET {SHARING}/shares/$nc_share", SHARE, shows="newcomer"),
@@ -241,6 +241,8 @@ SHARES = [
 LINKS = [
     sees("GET /remote.php/direct/$my_link_direct", VISIT),
     sees("GET /s/$my_link(|?download=1|/a.txt?download=1)", VISIT),
+    does("GET /s/$my_link/a.txt?edit=1", VISIT),
+    sees("GET /s/($my_link_in|$link)/a.txt?edit=1", NOBODY, shows="data-document"),
     sees(f"GET {PUBLIC}/$my_link/a.txt", VISIT),
     sees(f"PROPFIND {PUBLIC}/$my_link", VISIT),
     does(f"OPTIONS {PUBLIC}/$my_link", VISIT),

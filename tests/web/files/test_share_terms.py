@@ -172,7 +172,7 @@ class PermissionTests(TermsCase):
     async def test_fields_without_effect_are_named_but_not_refused(self):
         share = await self.share(expireDate="soon", password="x", attributes="{", note="n" * 2000)
         self.assertEqual((share["expiration"], len(share["warnings"])), (None, 4))
-        link = await self.share(path="/docs/a.txt", shareType=3, permissions=3, publicUpload="true")
+        link = await self.share(path="/docs/a.txt", shareType=3, permissions=9, publicUpload="true")
         self.assertEqual((link["permissions"], len(link["warnings"])), (1, 2))
 
 

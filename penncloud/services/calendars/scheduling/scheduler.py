@@ -24,6 +24,10 @@ from penncloud.services.calendars.ical.fields import (
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
+from penncloud.services.calendars.notes_index import (
+    AUDIENCE_KEY,
+    audience_name,
+)
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
@@ -79,7 +83,7 @@ from penncloud.services.collections.collections import (
     etag_of,
 )
 from penncloud.services.common import Common
-from penncloud.services.cooperation import Post
+from penncloud.services.cooperation import Post, SharedDocuments
 from penncloud.store.table import Unavailable
 
 # Keys of `Item.notes`.
@@ -182,6 +186,8 @@ class Scheduling:
             await self._common.jobs.expect_change(SENDING, view.owner)
 
     async def follow(self, change: Change) -> None:
+        if change.old and (key := change.old.notes.get(AUDIENCE_KEY)):
+            await self._common.offered(SharedDocuments).audience_changed(audience_name(key))
         content = change.new or (change.old and change.old.content)
         if not change.operations or not content:
             return

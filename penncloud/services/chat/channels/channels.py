@@ -43,6 +43,7 @@ from penncloud.services.chat.model import (
     Channel,
     ChannelNameTaken,
     NoSuchChannel,
+    audience_of,
     by_people,
     channel_in,
     channel_row,
@@ -50,6 +51,7 @@ from penncloud.services.chat.model import (
     notification_prefix,
 )
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import (
     NoSuchAccount,
     check_not_foreign,
@@ -100,6 +102,7 @@ class Channels:
         self._audit = common.audit
         self._people = common.people
         self._notifications = common.notifications
+        self._documents = common.offered(SharedDocuments)
         self._lists = lists
 
     async def open(self, user: str, name_or_id: str) -> Access[Read]:
@@ -293,6 +296,7 @@ class Channels:
             await self._lists.remove(user, channel.id)
         else:  # An earlier attempt may have ended after its mutation.
             await self._lists.remove_if_listed(user, channel.id)
+        await self._documents.audience_changed(audience_of(channel.id))
 
     async def name_successors(self, user: str) -> None:
         """Give another manager to the channels that only a disabled user manages, who stays one."""

@@ -5,7 +5,7 @@ deleted, and works again when it is restored. Likewise, it does not work while i
 
 A share with a user or group is a grant, see `identity.grants`. It is *mounted* in the root of each user to
 whom it applies: an entry there has the name of the owner, and so has the cell `mount/ID`. The user can rename
-the entry.
+the entry. A share with an audience is mounted only for those who follow an address into it.
 
 Rights are stored with the owner only, so one mutation revokes them. The other cells only help to find them.
 See also `links`.
@@ -27,6 +27,7 @@ from penncloud.services.base.locks import Locks, NoSuchLock
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Checked, Edit, Manage, Right
 from penncloud.services.files.history.trash import take_from_trash
+from penncloud.services.files.shares.audience_index import replace_folder
 from penncloud.services.files.shares.links import (
     HIDES_DOWNLOAD,
     INDEXED_LINKS,
@@ -55,6 +56,7 @@ from penncloud.services.files.tree.entries import (
     FilesError,
     NameTaken,
     NoSuchEntry,
+    if_exists,
     is_team_folder_id,
     team_folder_id,
 )
@@ -64,6 +66,7 @@ from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, CannotGrant, Terms
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.store.table import (
@@ -94,6 +97,7 @@ class Share:
     can_edit: bool
     created: float  # Unix seconds
     terms: Terms = NO_TERMS
+    audience: str = ""  # see `Grant`
 
     @property
     def last_day(self) -> date | None:
@@ -117,8 +121,8 @@ class Shares(Generic[Checked]):
     async def grants(self, entry_id: str = "") -> list[Share]:
         """Return the owner's shares, or only those of an entry, including expired ones."""
         return [
-            Share(each.item, each.grantee, each.is_group, each.can_edit, each.created, each.terms)
-            for each in await self._grants.given(FILES, self._owner, entry_id)
+            Share(x.item, x.grantee, x.is_group, x.can_edit, x.created, x.terms, x.audience)
+            for x in await self._grants.given(FILES, self._owner, entry_id)
         ]
 
     async def right(self, entry_id: str, user: str) -> Right:
@@ -129,7 +133,7 @@ class Shares(Generic[Checked]):
         """Return the Unix time of the oldest grant that gives a user an entry; infinity without one."""
         grants = await self.grants(entry_id)
         grants = [each for each in grants if not each.terms.has_expired(self._environment.now())]
-        times = [each.created for each in grants if user in await self._users(each.user)]
+        times = [each.created for each in grants if await self._reaches(each, user)]
         return min(times, default=math.inf)
 
     async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
@@ -175,8 +179,12 @@ class Shares(Generic[Checked]):
 
     async def unshare(self: Shares[Manage], entry_id: str, name: str) -> None:
         """End a share with a user or group, and unmount it for those who have no other."""
+        ended = [x for x in await self.grants(entry_id) if x.audience] if name == AUDIENCE else []
         await self._grants.revoke(FILES, self._owner, entry_id, name)
-        await _for_each(await self._users(name), self.unmount_if_ended, entry_id)
+        audience = ended[0].audience if ended else ""
+        if audience:
+            await replace_folder(self._table, audience, (self._owner, entry_id), None)
+        await _for_each(await self._users(name, audience), self.unmount_if_ended, entry_id)
         await self.remove_ended_locks()
 
     async def remove_expired(self: Shares[Manage]) -> float | None:
@@ -234,6 +242,23 @@ class Shares(Generic[Checked]):
             with suppress(NoSuchEntry, NameTaken):
                 await self._mount(await self._tree.outline(entry_id), self._tree_of(user))
 
+    async def mount_for_audience(self: Shares[Manage], target_id: str, user: str) -> bool:
+        """Mount the folders that give a user an entry through an audience. Return whether there are any."""
+        found = await if_exists(self._tree.find_id(target_id))
+        if found is None:
+            return False
+        entry_ids = [*(each for each, _ in found[0].path), target_id]
+        accesses = await self._grants.accesses(FILES, {self._owner: entry_ids}, user)
+        shared = [key[1] for key, each in accesses.items() if any(x.audience for x in each.grants)]
+        recipient = self._tree_of(user)
+        for entry_id in shared:
+            owner = await recipient.row.get(MOUNTS[entry_id])
+            # It can be in the user's trash, or name the owner before an inheritance.
+            if owner and (owner != self._owner or not await if_exists(recipient.find_id(entry_id))):
+                await unmount(recipient, entry_id)
+            await self.mount_for_member(entry_id, user)
+        return bool(shared)
+
     async def unmount_if_ended(self: Shares[Manage], entry_id: str, user: str) -> None:
         """Unmount a file or folder for a user, unless another grant or a membership still applies."""
         is_member = is_team_folder_id(entry_id) and (
@@ -263,12 +288,17 @@ class Shares(Generic[Checked]):
         for grant in grants:
             if grant.entry_id not in copied or grant.user == heir:
                 continue
-            users = await self._users(grant.user)
+            users = await self._users(grant.user, grant.audience)
             if grant.entry_id in new_ids:
                 await _for_each(users, self._unmount, grant.entry_id)
                 await _for_each(users, of_heir.mount_for_member, copied[grant.entry_id])
             else:
                 await _for_each(users, self._redirect, grant.entry_id, heir)
+            if grant.audience:
+                old, new = (self._owner, grant.entry_id), (heir, copied[grant.entry_id])
+                await replace_folder(self._table, grant.audience, old, new)
+                # Addresses with the name of the former owner are found only through a mount.
+                await _for_each(users, of_heir.mount_for_member, new[1])
         group = await find_group(self._table, self._owner)
         for stored in links:
             link = await with_limits(self._table, stored)
@@ -283,7 +313,11 @@ class Shares(Generic[Checked]):
     async def delete_all(self: Shares[Manage]) -> None:
         """End all shares and links, and delete their cells in other rows unless an heir has them now."""
         for grant in await self.grants():
-            await _for_each(await self._users(grant.user), self._unmount, grant.entry_id)
+            users = await self._users(grant.user, grant.audience)
+            await _for_each(users, self._unmount, grant.entry_id)
+            if grant.audience:
+                folder = self._owner, grant.entry_id
+                await replace_folder(self._table, grant.audience, folder, None)
         await self._grants.delete_given(FILES, self._owner)
         for link in await self.links():
             operations: list[SubOperation] = [OWNER.if_value(self._owner), *_DELETE_POINTER]
@@ -338,6 +372,7 @@ class Shares(Generic[Checked]):
         can_upload: bool = False,
         creator: str = "",
         can_add: bool = False,
+        can_edit: bool = False,
         hides_download: bool = False,
         note: str = "",
         label: str = "",
@@ -359,6 +394,7 @@ class Shares(Generic[Checked]):
             can_upload=can_upload,
             creator=creator,
             can_add=can_add and not can_upload,
+            can_edit=can_edit and not can_upload,
             hides_download=hides_download,
             note=note,
             label=label,
@@ -433,8 +469,15 @@ class Shares(Generic[Checked]):
         ]
         await recipient.writable_row().mutate(operations)
 
-    async def _users(self, name: str) -> Sequence[str]:
-        """Return the users who can have mounts through a share with a user or group."""
+    async def _reaches(self, share: Share, user: str) -> bool:
+        if share.audience:
+            return await self._grants.audiences.includes(share.audience, user)
+        return user in await self._users(share.user)
+
+    async def _users(self, name: str, audience: str = "") -> Sequence[str]:
+        """Return the users who can have mounts through a share with a user, group or audience."""
+        if audience:
+            return sorted({*await self._grants.audiences.members(audience)} - {self._owner})
         group = await find_group(self._table, name)
         return [name] if group is None else group.members
 

@@ -1,0 +1,169 @@
+"""The notes of an event: a document that is attached to it, and shared with its people.
+
+These are its attendees in this cloud, and those who can change the event. Only the organizer's copy counts,
+because attendees can write anything into their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from attrs import define, field
+
+from penncloud.services.base.records import RowCache
+from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calendars.calendars import FEATURE, Calendars
+from penncloud.services.calendars.editing import Editor
+from penncloud.services.calendars.ical.fields import BadEvent, EventFields
+from penncloud.services.calendars.ical.links import MAX_ATTACHMENTS, Attachment, attachments_of
+from penncloud.services.calendars.notes_index import (
+    audience_key,
+    audience_name,
+    document_urls,
+    names_with_key,
+)
+from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses
+from penncloud.services.calendars.scheduling.participants import attendees
+from penncloud.services.calendars.scheduling.reception import INVITED
+from penncloud.services.calendars.scheduling.texts import title_of
+from penncloud.services.calendars.scheduling.versions import organizer_of
+from penncloud.services.calendars.view import (
+    AUTHOR,
+    SEPARATOR,
+    BusyTimes,
+    CalendarView,
+    Item,
+    ObjectChanged,
+)
+from penncloud.services.collections.collections import NoSuchCollection
+from penncloud.services.common import Common
+from penncloud.services.cooperation import Document, DocumentFolder, SharedDocuments
+from penncloud.services.identity.audiences import AudienceSource
+from penncloud.services.identity.groups import group_members
+
+_ATTEMPTS: Final = 4
+_KEPT_BYTES: Final = 4 * 1024 * 1024
+
+
+def can_add_notes(view: CalendarView[BusyTimes], item: Item) -> bool:
+    is_event = not item.is_masked and item.content.kind == "VEVENT"
+    return view.can_write and is_event and INVITED not in item.notes
+
+
+class EventNotes:
+    def __init__(self, documents: SharedDocuments, editor: Editor) -> None:
+        self._documents = documents
+        self._editor = editor
+
+    async def find(self, view: CalendarView[BusyTimes], item: Item) -> Document | None:
+        """Return the notes of an event. One without an attached document takes no read."""
+        urls = document_urls(item.content)[:MAX_ATTACHMENTS]
+        return await self._documents.find(_audience(view, item), urls) if urls else None
+
+    async def create(self, view: CalendarView[BusyTimes], name: str) -> Document:
+        """Create and attach the notes of an event or series, unless it has some. Return them.
+
+        Raises the errors of `Editor.update` and `SharedDocuments.create`.
+        """
+        for _ in range(_ATTEMPTS - 1):
+            with suppress(ObjectChanged):
+                return await self._create(view, name)
+        return await self._create(view, name)
+
+    async def _create(self, view: CalendarView[BusyTimes], name: str) -> Document:
+        item = await view.get(name)
+        if not can_add_notes(view, item):
+            raise NotAllowed("only those who can change the organizer's event can add notes to it")
+        if document := await self.find(view, item):
+            return document
+        series, first = item.content.series, item.content.find("")
+        if first is None:
+            raise BadEvent("an event without a date cannot have notes")
+        # `Editor.update` compares the attachments with those of this occurrence.
+        shown = ((series.repeats and series.find(first.start)) or first).component
+        title = title_of(first.component)
+        label = title[:100] if series.repeats else f"{first.start:%Y-%m-%d} {title[:100]}"
+        folder = DocumentFolder(_audience(view, item), label, label, parent="Meeting notes")
+        document = await self._documents.create(view.user, folder, f"Notes - {title}")
+        attachments = [each for each in attachments_of(shown) if each.url]
+        attachments.append(Attachment(document.url, document.name, "text/html"))
+        await self._editor.update(view, name, EventFields(attachments=attachments), etag=item.etag)
+        return document
+
+
+def _audience(view: CalendarView[BusyTimes], item: Item) -> str:
+    return audience_name(audience_key(view.collection, item.uid, item.notes))
+
+
+@define
+class _People:
+    """The people of the events with one key.
+
+    `calendars` has the name and id of each event's calendar, and its author if it is private.
+    """
+
+    owner: str
+    attendees: set[str] = field(factory=set)
+    calendars: set[tuple[str, str, str]] = field(factory=set)
+
+
+class EventAudiences(AudienceSource):
+    """The keys are those of `notes_index`."""
+
+    def __init__(self, common: Common, calendars: Calendars, addresses: Addresses) -> None:
+        self._common = common
+        self._calendars = calendars
+        self._addresses = addresses
+        self._kept: RowCache[str, _People] = RowCache(
+            common.table, _KEPT_BYTES, common.environment.now
+        )
+
+    async def includes(self, key: str, user: str) -> bool:
+        people = await self._people(key)
+        if user in people.attendees or (people.calendars and user == people.owner):
+            return True
+        for name in sorted({name for name, _, author in people.calendars if author in ("", user)}):
+            with suppress(NoSuchCollection):
+                if (await self._calendars.open(user, people.owner + SEPARATOR + name)).can_write:
+                    return True
+        return False
+
+    async def members(self, key: str) -> Collection[str]:
+        people = await self._people(key)
+        if await self._common.accounts.exists(people.owner):
+            return {people.owner, *people.attendees}
+        return {*await group_members(self._common.table, people.owner), *people.attendees}
+
+    async def stamp(self, key: str) -> str:
+        people = await self._people(key)
+        editors = [
+            (await self._common.grants.stamp(FEATURE, people.owner, calendar_id), author)
+            for _, calendar_id, author in sorted(people.calendars)
+        ]
+        return repr((sorted(people.attendees), editors))
+
+    async def _people(self, key: str) -> _People:
+        return await self._kept.get(key, partial(self._read, key))
+
+    async def _read(self, key: str) -> _People:
+        people = _People(key.partition(":")[0])
+        for view in await self._calendars.owned_by(people.owner):
+            calendar = view.collection
+            names = await names_with_key(view.stored(), key) if calendar.count else []
+            for item in await view.get_many(names):
+                if INVITED not in item.notes:
+                    people.calendars.add((calendar.name, calendar.id, item.notes.get(AUTHOR, "")))
+                    people.attendees |= await self._attendees(item, people.owner)
+        return people
+
+    async def _attendees(self, item: Item, owner: str) -> set[str]:
+        listed = {each for event in item.content.components for each in attendees(event)}
+        local = sorted(filter(self._addresses.post.is_local, listed))[:MAX_LISTED]
+        if not local:
+            return set()
+        host = (await self._addresses.route(organizer_of(item.content), owner)).user
+        routes = await self._addresses.routes(local, host or owner)
+        return {user for route in routes.values() for user in route.users}

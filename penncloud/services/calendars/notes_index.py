@@ -1,0 +1,53 @@
+"""The index of the events that have a document among their attachments.
+
+Such an event has the key of an audience in its `Item.notes`, which no app can write. The key is made from
+the event's first place, and stays when it moves to another calendar of its owner or its series is split.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from typing import Final
+
+from penncloud.services.base.records import BYTES
+from penncloud.services.calendars.ical.links import attachments_of
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.collections.collections import Collection
+from penncloud.services.collections.contents import Contents
+from penncloud.services.cooperation import DOCUMENT_PATH
+
+AUDIENCE_KEY: Final = "audience"  # in `Item.notes`
+
+
+def document_urls(content: CalendarObject) -> list[str]:
+    if b"\nATTACH" not in content.data:
+        return []
+    urls = (each.url for event in content.components for each in attachments_of(event))
+    return [url for url in dict.fromkeys(urls) if DOCUMENT_PATH in url]
+
+
+def audience_key(collection: Collection, uid: str, notes: Mapping[str, str]) -> str:
+    """Return the key of an event, which is `OWNER:DIGEST`."""
+    start = f"{collection.owner}:"
+    if (key := notes.get(AUDIENCE_KEY, "")).startswith(start):
+        return key
+    return start + hashlib.sha256(f"{collection.id} {uid}".encode()).hexdigest()[:32]
+
+
+def audience_name(key: str) -> str:
+    return f"calendars:{key}"
+
+
+def audiences_of_owner(owner: str) -> str:
+    """Return the beginning of the names of all audiences in an owner's calendars."""
+    return audience_name(f"{owner}:")
+
+
+def index_key(key: str) -> str:
+    return f"notes/{key}"
+
+
+async def names_with_key(contents: Contents, key: str) -> list[str]:
+    start = index_key(key)
+    return [name async for _, name, _ in contents.index(BYTES, start, f"{start}/")]

@@ -1,0 +1,69 @@
+"""The documents of a channel: creating one, and the members as the audience that can edit them."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Collection
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.chat.access import Access, access_stamp, find_access
+from penncloud.services.chat.channels.channels import Channels
+from penncloud.services.chat.model import audience_of
+from penncloud.services.chat.posting.messages import Messages
+from penncloud.services.cooperation import Document, DocumentFolder, SharedDocuments
+from penncloud.services.identity.audiences import AudienceSource
+from penncloud.store.table import Table
+
+_MARKUP: Final = re.compile(r"[\[\]_~`@#&]")
+
+
+@frozen
+class ChannelAudiences(AudienceSource):
+    """The key is the id of a channel."""
+
+    _table: Table
+    _channels: Channels
+
+    async def includes(self, key: str, user: str) -> bool:
+        access = await find_access(self._table, user, key) if user else None
+        return access is not None and access.is_member
+
+    async def members(self, key: str) -> Collection[str]:
+        access = await find_access(self._table, "", key)
+        return [each async for each in self._channels.members(access.channel)] if access else []
+
+    async def stamp(self, key: str) -> str:
+        access = await find_access(self._table, "", key)
+        return await access_stamp(self._table, key, access.channel.group) if access else ""
+
+
+@frozen
+class ChannelDocuments:
+    _documents: SharedDocuments
+    _channels: Channels
+    _messages: Messages
+
+    async def create(self, access: Access[Read], title: str, request_id: str) -> Document:
+        """Create a document and post its link, once for the same arguments.
+
+        Raises the errors of `Messages.post` and `SharedDocuments.create`.
+        """
+        access = await self._channels.join(await access.require(Edit))
+        channel, user = access.channel, access.user
+        label = ", ".join(channel.people) or f"#{channel.name}"
+        folder = DocumentFolder(
+            audience_of(channel.id),
+            label,
+            f"Documents of {label}",
+            team=channel.group,
+            needs_owner=True,
+        )
+        token = hashlib.sha256(repr((channel.id, user, request_id, title)).encode()).hexdigest()
+        document = await self._documents.create(user, folder, title, token)
+        name = _MARKUP.sub(r"\\\g<0>", document.name.removesuffix(".md"))
+        await self._messages.post(access, f"[{name}]({document.url})", token)
+        return document

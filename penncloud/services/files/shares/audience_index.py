@@ -1,0 +1,30 @@
+"""The index of the folders that are shared with each audience. It gives no right."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import RowKind, json_of
+from penncloud.store.table import Table
+
+AUDIENCE_INDEX: Final = RowKind(
+    "audience-folders", "The folders with the documents of channels and events."
+)
+FOLDERS: Final = AUDIENCE_INDEX.columns(
+    "AUDIENCE",
+    json_of(list[tuple[str, str]]),
+    "the owner and id of each folder that was made for it, the newest last",
+)
+
+
+@retry_on_conflict
+async def replace_folder(
+    table: Table, audience: str, old: tuple[str, str], new: tuple[str, str] | None
+) -> None:
+    """Replace the owner and id of a folder, or remove them."""
+    row = AUDIENCE_INDEX.open(table)
+    slot = await row.read(FOLDERS[audience])
+    if slot.value and old in slot.value:
+        folders = (new if each == old else each for each in slot.value)
+        await row.mutate(slot.replace(list(filter(None, folders)) or None))

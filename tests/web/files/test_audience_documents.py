@@ -1,0 +1,215 @@
+"""The documents of channels and the notes of events, and who can edit them."""
+
+from penncloud.services.base.rights import Edit
+from penncloud.services.cooperation import DOCUMENT_PATH
+from penncloud.services.files.home.addresses import parse_address
+from penncloud.services.files.tree.entries import if_exists
+from tests.harness.jobs import run_due_jobs
+from tests.web.api.case import PASSWORD
+from tests.web.team_case import TeamCase
+
+
+class DocumentsCase(TeamCase):
+    async def post(self, user, address, /, **form):
+        self.now += 10
+        pages = await self.pages(user)
+        await pages.get("/files/")
+        return await pages.post(address, form)
+
+    async def created(self, user, address, **form):
+        answer = await self.post(user, address, **form)
+        self.assertEqual(answer.status, 303, answer.text)
+        return parse_address(answer.header("location").removeprefix(DOCUMENT_PATH))
+
+    async def editors(self, document, users=("ann", "bob", "rita", "sam")):
+        """Return those who find a document at its address, and can change it there."""
+        names = []
+        for user in users:
+            home = self.cloud.files.for_request().home(user)
+            found = await if_exists(home.find_address(document))
+            if found and found[1].can_change:
+                await home.destination(found[0].id, found[1].name)
+                names.append(user)
+        return " ".join(names)
+
+    async def check_noticed(self, document, change):
+        """Check that a change reaches those who watch the rights to a document."""
+        folder, _ = await self.cloud.files.tree(document.owner).find_id(document.entry_id)
+        shares = self.cloud.files.shares(document.owner)
+        rows, stamps = shares.watched_rows, self.cloud.table.row_stamps
+        before = await stamps(rows), await shares.state(folder.id)
+        await change
+        self.assertNotEqual(await stamps(rows), before[0])
+        self.assertNotEqual(await shares.state(folder.id), before[1])
+
+
+class ChannelTests(DocumentsCase):
+    async def setUp(self):
+        await super().setUp()
+        self.channels = self.cloud.chat.channels
+        self.plans = await self.channels.create("ann", "plans", members=["bob"])
+
+    async def create(self, user="ann", title="Budget", channel="plans", id="1"):
+        return await self.created(user, f"/chat/c/{channel}/document", title=title, id=id)
+
+    async def test_its_link_is_posted_once_and_members_get_a_preview(self):
+        title = " Q1/Q2: [plan] _for_ @channel.md"
+        document = await self.create(title=title)
+        self.assertEqual(await self.create(title=title), document)
+        [message] = (await self.plans.history.latest(limit=5)).messages
+        self.assertEqual(message.mentions, ())
+        name, link = "Q1-Q2 - [plan] _for_ @channel", DOCUMENT_PATH + document.key
+        self.assertIn(link, message.text)
+        self.assertIn(name, await self.words("bob", "/chat/c/plans"))
+        self.assertIn(name, (await self.script("bob", "/chat/previews", links=[link]))[1][0])
+        self.assertEqual(await self.script("sam", "/chat/previews", links=[link]), (200, [""]))
+
+    async def test_the_right_comes_and_goes_with_the_membership(self):
+        document = await self.create()
+        self.assertEqual(await self.editors(document), "ann bob")
+        await self.channels.add(self.plans, ["sam"])
+        await self.check_noticed(document, self.channels.remove(self.plans, "bob"))
+        self.assertEqual(await self.editors(document), "ann sam")
+        await self.dav("bob", 404, "GET", "Documents%20of%20%23plans/Budget.md")
+        await self.dav("sam", 200, "GET", "Documents%20of%20%23plans/Budget.md")
+        await self.check_noticed(document, self.cloud.chat.deletion.start(self.plans.channel.id))
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_a_share_by_hand_neither_limits_it_nor_ends_with_it(self):
+        document = await self.create()
+        share = {"path": "/Documents of #plans/Budget.md", "recipient": "bob"}
+        await self.api("ann").call("POST", "/shares", share)
+        self.assertEqual(await self.editors(document), "ann bob")
+        await self.channels.remove(self.plans, "bob")
+        self.assertEqual(await self.editors(document), "ann")
+        self.assertEqual(await self.names("bob"), ["lab", "Budget.md"])
+
+    async def test_one_folder_appears_for_those_who_follow_a_link(self):
+        documents = await self.create(), await self.create("bob")
+        for document in documents:
+            self.assertEqual(await self.names("bob"), ["lab"])
+            self.assertEqual(await self.editors(document), "ann bob")
+            self.assertEqual(await self.names("bob"), ["Documents of #plans", "lab"])
+            self.assertEqual(len(await self.names("bob", "Documents%20of%20%23plans")), 2)
+            await self.dav("bob", 204, "DELETE", "Documents%20of%20%23plans")
+
+    async def test_an_owner_who_has_left_gets_no_new_documents(self):
+        await self.create("bob")
+        await self.channels.remove(self.plans, "bob")
+        self.assertEqual(await self.editors(await self.create()), "ann")
+
+    async def test_a_removed_share_is_not_given_again(self):
+        old, folder = await self.create(), {"folder": "root", "name": "Documents of #plans"}
+        self.assertIn("The people of “#plans” can edit", await self.words("ann", "/file/shared"))
+        await self.post("ann", "/file/share", do="unshare", user="_audience", **folder)
+        self.assertEqual(await self.editors(await self.create(id="2")), "ann bob")
+        self.assertEqual(await self.editors(old), "ann")
+
+    async def test_a_deleted_folder_is_replaced(self):
+        await self.create()
+        await self.dav("ann", 204, "DELETE", "Documents%20of%20%23plans")
+        self.assertEqual(await self.editors(await self.create("bob")), "ann bob")
+
+    async def test_conversations_groups_and_general_have_their_people(self):
+        direct = (await self.channels.direct("ann", ["sam"])).channel.id
+        self.assertEqual(await self.editors(await self.create(channel=direct)), "ann sam")
+        await self.cloud.groups.update("lab", has_channel=True)
+        await self.create(channel="lab")
+        self.assertIn("Budget.md", await self.names("rita", "lab"))
+        self.assertEqual((await self.create("rita", channel="lab")).owner, "rita")
+        general = await self.create(channel="general")
+        await self.cloud.accounts.create("new", PASSWORD)
+        self.assertEqual(await self.editors(general, ["new"]), "new")
+
+    async def test_links_work_after_the_owner_has_handed_over(self):
+        document = await self.create("bob")
+        await self.cloud.deletions.start("bob", "sam", actor="admin")
+        for _ in range(5):
+            self.now += 600
+            await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        self.assertFalse(await self.cloud.files.tree("bob").exists())
+        self.assertEqual(await self.editors(document, ["ann", "rita", "sam"]), "ann sam")
+
+
+class EventTests(DocumentsCase):
+    def inviting(self, *names):
+        domain = self.cloud.cluster.domain
+        return {"attendees": [{"address": x if "@" in x else f"{x}@{domain}"} for x in names]}
+
+    async def meeting(self, *names, key="default", **fields):
+        body = {"title": "Review", "start": "2023-12-04T10:00:00Z", **self.inviting(*names)}
+        await self.api("ann").call("POST", f"/calendars/{key}/events", body | fields)
+        view = await self.cloud.calendars.open("ann", key)
+        [self.item] = [each async for each in view.items()]
+        self.event = f"/calendars/{key}/events/{self.item.name}"
+        return await self.notes("ann", key)
+
+    async def notes(self, user, key="default"):
+        return await self.created(user, f"/calendar/{key}/notes/{self.item.name}")
+
+    async def change(self, query="", **fields):
+        await self.api("ann").call("PATCH", self.event + query, fields)
+
+    async def test_they_are_created_once_and_attached_to_every_copy(self):
+        document = await self.meeting("bob", "guest@example.org")
+        self.assertEqual(await self.notes("ann"), document)
+        for user in ("ann", "bob"):
+            _, item = await self.cloud.calendars.find(user, self.item.uid)
+            [line] = item.content.main.all("ATTACH")
+            self.assertTrue(line.value.endswith(DOCUMENT_PATH + document.key))
+            page = await self.words(user, f"/calendar/default/events/{item.name}")
+            self.assertIn("Notes - Review.md", page)
+            self.assertNotIn("New document", page)
+        self.assertEqual(await self.names("ann", "Meeting%20notes"), ["2023-12-04 Review"])
+
+    async def test_the_right_comes_and_goes_with_the_invitation(self):
+        document = await self.meeting("bob")
+        self.assertEqual(await self.editors(document), "ann bob")
+        await self.check_noticed(document, self.change(**self.inviting("sam")))
+        self.assertEqual(await self.editors(document), "ann sam")
+        view, item = await self.cloud.calendars.find("ann", self.item.uid)
+        await self.check_noticed(document, view.require(Edit).delete(item.name))
+        self.assertEqual(await self.editors(document), "ann")
+        await view.require(Edit).put(item.name, item.content)  # as "Undo" does
+        self.assertEqual(await self.editors(document), "ann sam")
+
+    async def test_they_follow_a_series_that_is_split_and_moved(self):
+        document = await self.meeting("bob", rule="FREQ=WEEKLY")
+        await self.cloud.calendars.create("ann", "Work", name="work")
+        query = "?occurrence=20231211T100000Z&scope=following&move_to=work"
+        await self.change(query, **self.inviting("sam"))
+        self.assertEqual(await self.editors(document), "ann bob sam")
+
+    async def test_those_who_can_change_the_event_can_edit_them(self):
+        await self.cloud.groups.update("lab", has_calendar=True)
+        document = await self.meeting(key="lab~default")
+        self.assertEqual(await self.notes("bob", "lab~default"), document)
+        self.assertEqual(await self.editors(document), "ann bob")
+        await self.check_noticed(document, self.change(private=True))
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_the_right_ends_with_the_share_of_the_calendar(self):
+        document, share = await self.meeting(), "/calendars/default/shares/sam"
+        await self.api("ann").call("PUT", share, {"right": "write"})
+        self.assertEqual(await self.editors(document), "ann sam")
+        await self.check_noticed(document, self.api("ann").call("PUT", share, {"right": "read"}))
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_a_copy_of_the_event_gives_no_right(self):
+        document = await self.meeting("bob")
+        await self.cloud.calendars.create("ann", "Work", name="work")
+        await self.api("ann").call("PUT", "/calendars/work/shares/sam", {"right": "write"})
+        _, copy = await self.cloud.calendars.find("bob", self.item.uid)
+        for key in ("ann~work", "default"):
+            view = await self.cloud.calendars.open("sam", key)
+            await view.require(Edit).put("copy.ics", copy.content)
+        self.assertEqual(await self.editors(document), "ann bob")
+        self.assertEqual(
+            (await self.post("bob", f"/calendar/default/notes/{copy.name}")).status, 403
+        )
+
+    async def test_a_shared_folder_of_the_same_name_does_not_get_them(self):
+        await self.dav("ann", 201, "MKCOL", "Meeting%20notes")
+        share = {"path": "/Meeting notes", "recipient": "sam", "can_edit": True}
+        await self.api("ann").call("POST", "/shares", share)
+        self.assertEqual(await self.editors(await self.meeting()), "ann")
