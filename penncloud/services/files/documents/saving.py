@@ -22,15 +22,14 @@ from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
 from penncloud.services.files.documents.differences import compare
+from penncloud.services.files.documents.history.recording import Recording
 from penncloud.services.files.documents.replica import Cut, NoSuchDocument
 from penncloud.services.files.documents.rows import (
     DOCUMENT_ROWS,
     LAST,
     LOG,
-    MARKS,
     Change,
     Head,
-    Mark,
     new_snapshot,
     read_snapshot,
 )
@@ -38,6 +37,7 @@ from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, check_size
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import if_unchanged
+from penncloud.services.files.tree.document_marks import MARKS, Mark
 from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.uploads import Uploads
@@ -165,9 +165,12 @@ class Saver:
             await cut.row.mutate(cut.replace_head(head))
             return
         update = text.replace(await tree.environment.run_in_thread(compare, base, stored.text))
-        changes = [Change(file.author, update, is_from_file=True)]
-        entry = LAST.add(1), LOG.append(changes, LAST)
-        await self._store_snapshot(head, text.state(), stored.text, entry)
+        change = Change(file.author, update, is_from_file=True)
+        entry = LAST.add(1), LOG.append([change], LAST)
+        history = await Recording.of_file(
+            tree.environment, cut, change, file.uploaded or tree.now()
+        )
+        await self._store_snapshot(head, text.state(), stored.text, history, entry)
 
     async def _save_copy(self, file: Entry) -> None:
         """Keep the unsaved edits of a file that is no longer a text."""
@@ -187,16 +190,22 @@ class Saver:
         for positions in chunks(range(old.trimmed + 1, old.position + 1), PAGE_CELLS):
             await self._cut.row.mutate([LOG[each].delete() for each in positions])
         head = replace(head, trimmed=old.position, saved_at=now, lacks_space=False)
-        await self._store_snapshot(head, state, text)
+        history = await Recording.of_edits(self._trees.environment, self._cut, head.position)
+        await self._store_snapshot(head, state, text, history)
 
     async def _store_snapshot(
-        self, head: Head, state: bytes, text: str, operations: Sequence[SubOperation] = ()
+        self,
+        head: Head,
+        state: bytes,
+        text: str,
+        history: Recording,
+        operations: Sequence[SubOperation] = (),
     ) -> None:
         cut = self._cut
         snapshot, puts = await new_snapshot(self._trees.environment, state, text)
         deletions = [each.delete() for each in cut.head.snapshot.columns]
         new_head = cut.replace_head(replace(head, snapshot=snapshot))
-        await cut.row.mutate([*new_head, *puts, *deletions, *operations])
+        await cut.row.mutate(await history.added_to([*new_head, *puts, *deletions, *operations]))
 
     async def _snapshot(self) -> SharedText:
         return await read_snapshot(self._trees.environment, self._cut.row, self._cut.head.snapshot)

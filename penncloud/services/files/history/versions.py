@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 
@@ -39,6 +39,14 @@ _LONGEST_INTERVAL_S: Final = 7 * _DAY_S
 _DELETED_AT_ONCE: Final = 60
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
 _MAX_DELETED_VERSIONS: Final = 10
+
+
+class DocumentHistories(Protocol):
+    """The editor keeps old text too. People delete versions to remove that, so it goes with them."""
+
+    async def delete(self, tree: Tree[Manage], file_id: str) -> None: ...
+
+    async def delete_all(self, tree: Tree[Manage]) -> None: ...
 
 
 def append_version(replaced: Entry, now: float) -> AppendCell:
@@ -147,6 +155,8 @@ async def delete_file_versions(tree: Tree[Manage], item: Item, number: int | Non
     _, entry = await tree.find_item(item)
     versions = await tree.versions(entry)
     chosen = [(entry.id, each) for each in versions if number in (None, each.number)]
+    if chosen or number is None:
+        await tree.storage.common.offered(DocumentHistories).delete(tree, entry.id)
     await delete_versions(tree, chosen)
 
 

@@ -16,7 +16,11 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Checked, Edit, Manage
 from penncloud.services.files.history.sizes import Versions, history_sizes, oldest_versions
 from penncloud.services.files.history.trash import Trash
-from penncloud.services.files.history.versions import all_versions, delete_versions
+from penncloud.services.files.history.versions import (
+    DocumentHistories,
+    all_versions,
+    delete_versions,
+)
 from penncloud.services.files.tree.entries import FileVersion
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
@@ -118,7 +122,8 @@ class Space(Generic[Checked]):
 
     @retry_on_conflict
     async def delete_all_versions(self: Space[Manage]) -> None:
-        """Delete the earlier contents of all files."""
+        """Delete the earlier contents of all files, and the histories of their documents."""
+        await self._tree.storage.common.offered(DocumentHistories).delete_all(self._tree)
         batch: list[tuple[str, FileVersion]] = []
         async for version in all_versions(self._tree):
             batch.append(version)

@@ -1,0 +1,93 @@
+"""Lists and shows the states of a document, with the edits that are not saved yet."""
+
+from __future__ import annotations
+
+from typing import Final, Generic
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.rights import Checked, Edit
+from penncloud.services.files.documents.access import Document, Guest
+from penncloud.services.files.documents.history.recording import read_parts, unpack
+from penncloud.services.files.documents.history.replay import Piece, replay
+from penncloud.services.files.documents.history.rows import INDEX, Index, Restore, State
+from penncloud.services.files.documents.history.states import new_segment, with_edits
+from penncloud.services.files.documents.replica import Cut, NoSuchDocument, Replica
+from penncloud.services.files.documents.rows import HEAD, LAST
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.tree.entries import NoSuchEntry
+
+_MAX_RESTORES: Final = 20
+
+
+@frozen
+class History(Generic[Checked]):
+    """It is for the users who can read the file, like its versions. Raises FilesError."""
+
+    _documents: Documents
+    _document: Document[Checked]
+
+    def __attrs_post_init__(self) -> None:
+        if isinstance(self._document.visitor, Guest):
+            raise NoSuchEntry("a link does not show the history of a document")
+
+    @property
+    def _environment(self) -> Environment:
+        return self._documents.trees.environment
+
+    @retry_on_conflict
+    async def states(self) -> list[tuple[str, int, State]]:
+        """Return the states, newest first, each with the id of its segment and its number in that."""
+        _, _, index = await self._read()
+        numbers = {each.number for each in index.segments}
+        return [
+            (segment.id, number, state)
+            for segment in index.segments
+            for number, state in enumerate(segment.states)
+            if number or segment.number - 1 not in numbers
+        ][::-1]
+
+    @retry_on_conflict
+    async def pieces(self, segment_id: str, number: int) -> list[Piece]:
+        """Return the text of a state, with the changes that have led to it."""
+        cut, stored, index = await self._read()
+        segment = next((each for each in index.segments if each.id == segment_id), None)
+        if segment is None or not 0 <= number < len(segment.states):
+            raise NoSuchEntry("this state is no longer in the history")
+        snapshot = cut.head.snapshot
+        columns = snapshot.columns if segment.id == snapshot.id else segment.columns
+        parts = await read_parts(cut.row, columns)
+        base, updates = await self._environment.run_in_thread(unpack, parts)
+        updates += next((x.tail for x in (index, stored) if x.segments[-1:] == (segment,)), ())
+        start, end = segment.states[max(number - 1, 0)].end, segment.states[number].end
+        return await replay(self._environment, base, updates[:start], updates[start:end])
+
+    @retry_on_conflict
+    async def expect_restore(self: History[Edit]) -> None:
+        """Let the visitor's next edit begin a state, so that the text before it stays in the history."""
+        row, author = self._document.writable_row(), self._document.visitor.author
+        head, last, slot = await row.read_many((HEAD, LAST, INDEX))
+        if not head:
+            raise NoSuchDocument
+        index = slot.value_or(Index())
+        restores = *index.restores, Restore(author, last.value_or(0), self._environment.now())
+        new = replace(index, restores=restores[-_MAX_RESTORES:])
+        await row.mutate([head.if_unchanged(), *slot.replace(new)])
+
+    async def _read(self) -> tuple[Cut, Index, Index]:
+        """Return the document, its stored index, and the one that a save would store now. Raises Conflict."""
+        document = self._document
+        replica = await Replica.load(self._environment, self._documents.row(document.id))
+        if replica.head.etag != document.file.etag:
+            replica = await self._documents.save(document.id)
+        stored = (await replica.catch_up([INDEX]))[INDEX].value_or(Index())
+        cut = replica.cut()
+        if stored.outdated_etag == cut.head.etag != document.file.etag:
+            return cut, stored, Index()
+        index = await with_edits(self._environment, stored, cut, cut.position)
+        if index.has_gap or not index.segments:
+            index = Index((*index.segments, new_segment(index, cut)))
+        return cut, stored, index

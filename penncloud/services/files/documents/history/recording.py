@@ -1,0 +1,112 @@
+"""The operations that record changes. They are stored with the next snapshot, and thus exactly once."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from attrs import define, field
+from msgspec.structs import replace
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.records import Column, ReadOnlyRow, Slot
+from penncloud.services.files.documents.history.rows import (
+    INDEX,
+    PARTS,
+    AuthoredUpdate,
+    Index,
+    Segment,
+)
+from penncloud.services.files.documents.history.states import with_edits, with_outside_change
+from penncloud.services.files.documents.history.thinning import superfluous_segments
+from penncloud.services.files.documents.replica import Cut
+from penncloud.services.files.documents.rows import Change
+from penncloud.store.table import AppendCell, Conflict, PutCell, SubOperation
+from penncloud.store.wire.limits import MAX_MUTATION_BYTES, MAX_VALUE_BYTES
+
+# Each save rewrites the tail, until it is large enough for a part.
+_TAIL_BYTES: Final = 16 * 1024
+# The rest is for the names of the columns.
+_MAX_VALUES_BYTES: Final = MAX_MUTATION_BYTES - 64 * 1024
+
+
+@define
+class Recording:
+    """The change of a history by one step of saving."""
+
+    _environment: Environment
+    _cut: Cut
+    _slot: Slot[Index]
+    _new: Index
+    _puts: list[SubOperation] = field(factory=list)
+
+    @staticmethod
+    async def of_edits(environment: Environment, cut: Cut, position: int) -> Recording:
+        slot = await cut.row.read(INDEX)
+        new = await with_edits(environment, slot.value_or(Index()), cut, position)
+        return Recording(environment, cut, slot, new)
+
+    @staticmethod
+    async def of_file(environment: Environment, cut: Cut, change: Change, time: float) -> Recording:
+        slot = await cut.row.read(INDEX)
+        new = with_outside_change(slot.value_or(Index()), cut, change, time)
+        return Recording(environment, cut, slot, new)
+
+    async def added_to(self, others: Sequence[SubOperation]) -> list[SubOperation]:
+        """Return a mutation with this change, or with a gap if that is too large. Raises Conflict."""
+        operations = [*others, *await self._operations()]
+        values = (each.value for each in operations if isinstance(each, PutCell | AppendCell))
+        if sum(map(len, values)) <= _MAX_VALUES_BYTES:
+            return operations
+        return [*others, *self._slot.replace(replace(self._slot.value_or(Index()), has_gap=True))]
+
+    async def _operations(self) -> list[SubOperation]:
+        old, cut = self._slot.value_or(Index()), self._cut
+        if self._new == old:
+            return []
+        segments, tail = list(self._new.segments), self._new.tail
+        if len(segments) > len(old.segments):
+            if old.tail:
+                segments[-2] = await self._add_updates(segments[-2], old.tail)
+            base = await read_parts(cut.row, cut.head.snapshot.columns)
+            segments[-1] = self._add_parts(segments[-1], 0, base)
+        if sum(len(author) + len(update) for author, update in tail) > _TAIL_BYTES:
+            segments[-1], tail = await self._add_updates(segments[-1], tail), ()
+        dropped = superfluous_segments(segments)
+        kept = tuple(each for each in segments if each not in dropped)
+        return [
+            *self._slot.replace(replace(self._new, segments=kept, tail=tail)),
+            *self._puts,
+            *(column.delete() for each in dropped for column in each.columns),
+        ]
+
+    async def _add_updates(self, segment: Segment, updates: Sequence[AuthoredUpdate]) -> Segment:
+        data = await self._environment.run_in_thread(zlib.compress, msgspec.msgpack.encode(updates))
+        parts = [data[at : at + MAX_VALUE_BYTES] for at in range(0, len(data), MAX_VALUE_BYTES)]
+        segment = self._add_parts(segment, len(segment.columns), parts)
+        return replace(segment, update_parts=segment.update_parts + len(parts))
+
+    def _add_parts(self, segment: Segment, first: int, parts: Sequence[bytes]) -> Segment:
+        self._puts += [PARTS[segment.id, at].put(part) for at, part in enumerate(parts, first)]
+        return replace(segment, stored_bytes=segment.stored_bytes + sum(map(len, parts)))
+
+
+async def read_parts(row: ReadOnlyRow, columns: Sequence[Column[bytes]]) -> list[bytes]:
+    """Raises Conflict if one has been deleted."""
+    parts = [each for each in await row.get_many(columns) if each]
+    if len(parts) < len(columns):
+        raise Conflict(0, None)
+    return parts
+
+
+def unpack(parts: Sequence[bytes]) -> tuple[bytes, list[AuthoredUpdate]]:
+    """Return the Yjs state and the updates in the parts of a segment, which form a series of zlib streams."""
+    data, streams = b"".join(parts), []
+    while data:
+        stream = zlib.decompressobj()
+        streams.append(stream.decompress(data))
+        data = stream.unused_data
+    lists = (msgspec.msgpack.decode(each, type=list[AuthoredUpdate]) for each in streams[1:])
+    return streams[0], [update for each in lists for update in each]

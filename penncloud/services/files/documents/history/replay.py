@@ -1,0 +1,128 @@
+"""Applies updates one at a time, and notes who has inserted and deleted each piece of the text."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from itertools import accumulate, groupby
+from typing import Any, Final, Literal, NamedTuple
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import Pace, paced
+from penncloud.services.files.documents.history.rows import AuthoredUpdate
+from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.documents.updates import in_steps
+
+Kind = Literal["kept", "inserted", "deleted"]
+# Keystrokes are joined up to this size, so that there are few pieces and little copying.
+_JOINED_BYTES: Final = 4096
+
+
+class Piece(NamedTuple):
+    kind: Kind
+    author: str
+    text: str
+
+
+async def replay(
+    environment: Environment,
+    base: bytes,
+    earlier: Sequence[AuthoredUpdate],
+    updates: Sequence[AuthoredUpdate],
+) -> list[Piece]:
+    """Return the text after all updates, with the changes that follow the earlier ones."""
+    text, pace = _ReplayedText(environment), Pace(environment)
+    text.apply(base)
+    async for step in paced(environment, (x for _, update in earlier for x in in_steps(update))):
+        text.apply(step)
+    marked = _MarkedText(str(text).encode())
+    for author, update in updates:
+        for step in in_steps(update):
+            await pace.step()
+            await marked.change(author, text.delta_of(step), pace)
+    return [
+        Piece(kind, author, b"".join(each.data for each in runs).decode())
+        async for (kind, author), runs in paced(environment, groupby(marked.runs, lambda x: x[:2]))
+    ]
+
+
+class _ReplayedText(SharedText):
+    """It gets only updates that were accepted before, so it does not track their ids."""
+
+    def apply(self, update: bytes) -> None:
+        self._document.apply_update(update)
+
+    def delta_of(self, update: bytes) -> list[dict[str, Any]]:
+        """Apply an update, and return its steps. They count bytes of UTF-8."""
+        delta: list[dict[str, Any]] = []
+        observer = self._text.observe(lambda event: delta.extend(event.delta))
+        try:
+            self.apply(update)
+        finally:
+            self._text.unobserve(observer)
+        return delta
+
+
+class _Run(NamedTuple):
+    kind: Kind
+    author: str
+    data: memoryview
+
+
+class _MarkedText:
+    """A text that keeps what is deleted, except what its own author has just inserted."""
+
+    def __init__(self, data: bytes) -> None:
+        self.runs: list[_Run] = []
+        self._sizes: list[int] = []  # 0 for a deleted run
+        self._replace(0, 0, [_Run("kept", "", memoryview(data))] if data else [])
+
+    async def change(self, author: str, delta: Sequence[dict[str, Any]], pace: Pace) -> None:
+        at = 0
+        for step in delta:
+            if "retain" in step:
+                at = self._skip(at, step["retain"])
+            elif "delete" in step:
+                at = self._delete(at, self._skip(at, step["delete"]), author)
+            else:
+                self._insert(at, author, step["insert"].encode())
+                at += 1
+            await pace.step()
+        self._join(at - 1)
+
+    def _skip(self, at: int, size: int) -> int:
+        """Return the index of the run that begins `size` bytes after another. One is divided if necessary."""
+        while size and at < len(self._sizes):
+            starts = list(accumulate(self._sizes[at : at + 256], initial=0))
+            count = bisect_right(starts, size) - 1
+            at, size = at + count, size - starts[count]
+            if size and count < len(starts) - 1:
+                kind, author, data = self.runs[at]
+                halves = data[:size], data[size:]
+                self._replace(at, at + 1, [_Run(kind, author, each) for each in halves])
+                return at + 1
+        return at
+
+    def _delete(self, start: int, stop: int, author: str) -> int:
+        runs = [
+            each if each.kind == "deleted" else _Run("deleted", author, each.data)
+            for each in self.runs[start:stop]
+            if (each.kind, each.author) != ("inserted", author)
+        ]
+        self._replace(start, stop, runs)
+        return start + len(runs)
+
+    def _insert(self, at: int, author: str, data: bytes) -> None:
+        self._replace(at, at, [_Run("inserted", author, memoryview(data))])
+
+    def _join(self, at: int) -> None:
+        """Join a run with the one before it, if they are alike."""
+        if at > 0:
+            left, right = self.runs[at - 1 : at + 1]
+            if left[:2] == right[:2] and len(left.data) + len(right.data) <= _JOINED_BYTES:
+                data = memoryview(bytes(left.data) + right.data)
+                self._replace(at - 1, at + 1, [left._replace(data=data)])
+
+    def _replace(self, start: int, stop: int, runs: list[_Run]) -> None:
+        self.runs[start:stop] = runs
+        self._sizes[start:stop] = [0 if x.kind == "deleted" else len(x.data) for x in runs]

@@ -1,0 +1,74 @@
+"""The cells of a document's history."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+
+from penncloud.services.base.records import BYTES, INTEGER, TEXT, Column, msgpack_of
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS
+
+Cause = Literal["edit", "deletion", "restore", "outside", "initial", "earlier"]
+# An author as in the log, and a Yjs update.
+AuthoredUpdate = tuple[str, bytes]
+
+
+class State(msgspec.Struct, frozen=True, array_like=True):
+    """The text after the first `end` updates of a segment. The rest is about those since the last state."""
+
+    end: int
+    cause: Cause
+    began: float
+    time: float
+    authors: tuple[str, ...] = ()
+    has_more_authors: bool = False
+
+
+class Segment(msgspec.Struct, frozen=True, array_like=True):
+    """A copy of the snapshot `id`, which is the first state, and later updates. It needs no other segment.
+
+    Its `number` follows that of the segment before it, unless changes in between are missing.
+    """
+
+    id: str
+    number: int
+    generation: str
+    states: tuple[State, ...]
+    text_length: int
+    base_parts: int
+    update_parts: int = 0
+    update_bytes: int = 0
+    stored_bytes: int = 0
+
+    @property
+    def columns(self) -> list[Column[bytes]]:
+        return [PARTS[self.id, part] for part in range(self.base_parts + self.update_parts)]
+
+
+class Restore(msgspec.Struct, frozen=True, array_like=True):
+    """The author's first change after this position of the log restores a state."""
+
+    author: str
+    position: int
+    time: float
+
+
+class Index(msgspec.Struct, frozen=True, omit_defaults=True):
+    segments: tuple[Segment, ...] = ()
+    tail: tuple[AuthoredUpdate, ...] = ()  # the updates of the last segment that are in no part yet
+    has_gap: bool = False  # The latest changes are not recorded.
+    restores: tuple[Restore, ...] = ()
+    # After a deletion, the content of a snapshot that the file had replaced. It must not return.
+    outdated_etag: str | None = None
+
+
+INDEX: Final = DOCUMENT_ROWS.column(
+    "history", msgpack_of(Index), "the states of the history, and its latest updates"
+)
+PARTS: Final = DOCUMENT_ROWS.columns(
+    "history-part/SEGMENT/PART",
+    BYTES,
+    "a part of an earlier snapshot, or later updates with their authors, in zlib",
+    key=(TEXT, INTEGER),
+)

@@ -1,0 +1,131 @@
+"""Divides the changes of a document into states, without applying them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import paced
+from penncloud.services.files.documents.history.rows import Cause, Index, Segment, State
+from penncloud.services.files.documents.replica import Cut
+from penncloud.services.files.documents.rows import Change
+from penncloud.services.files.documents.updates import _MAX_NUMBER, _Reader
+
+# Edits share one state, until there is a pause or they have gone on for long.
+PAUSE_S: Final = 120.0
+STATE_S: Final = 600.0
+# A deletion is large from this number of characters, or from the smaller one if less text remains.
+LARGE_DELETION: Final = 100
+_SMALL_DELETION: Final = 8
+# These bound the work of showing a state, and the size of the index.
+SEGMENT_BYTES: Final = 128 * 1024
+_SEGMENT_STATES: Final = 20
+_STATES_PER_SAVE: Final = 30
+_LISTED_AUTHORS: Final = 6
+_RESTORE_S: Final = 60.0
+
+
+async def with_edits(environment: Environment, index: Index, cut: Cut, position: int) -> Index:
+    """Return the index with the unsaved edits up to a position. They are added to its tail."""
+    now, edits = environment.now(), list[Change]()
+    restores = index.restores
+    causes: dict[int, Cause] = {}
+    for at, entry in zip(range(cut.head.position + 1, position + 1), cut.unsaved, strict=False):
+        for change in (each for each in entry if not each.is_from_file):
+            if due := [x for x in restores if x.author == change.author and x.position < at]:
+                # The editor may have been closed before it could restore anything.
+                causes[len(edits)] = "restore" if now < due[-1].time + _RESTORE_S else "edit"
+                restores = tuple(each for each in restores if each not in due)
+            edits.append(change)
+    if not edits:
+        return index
+    large = max(_SMALL_DELETION, min(LARGE_DELETION, len(cut.text)))
+    for start in await _large_deletions(environment, edits, large):
+        causes.setdefault(start, "deletion")
+    return _extended(replace(index, restores=restores), cut, edits, causes, now)
+
+
+def with_outside_change(index: Index, cut: Cut, change: Change, time: float) -> Index:
+    """Return the index with a change that was applied to the snapshot."""
+    return _extended(index, cut, [change], {0: "outside"}, time)
+
+
+def new_segment(index: Index, cut: Cut) -> Segment:
+    """Return the segment that begins with the present snapshot."""
+    head, number, time = cut.head, 0, cut.head.saved_at
+    if index.segments:
+        last = index.segments[-1]
+        number, time = last.number + 1 + index.has_gap, max(time, last.states[-1].time)
+    base = State(0, "earlier" if number else "initial", time, time)
+    return Segment(
+        head.snapshot.id, number, head.generation, (base,), len(cut.text), head.snapshot.parts
+    )
+
+
+def _extended(
+    index: Index, cut: Cut, changes: Sequence[Change], causes: dict[int, Cause], time: float
+) -> Index:
+    """`causes` has the indexes of the changes that have to begin a state."""
+    if index.outdated_etag == cut.head.etag:
+        return Index(restores=index.restores)
+    segments = list(index.segments)
+    segment = segments.pop() if _can_continue(index, cut) else new_segment(index, cut)
+    states, last = list(segment.states), segment.states[-1]
+    time = max(time, last.time)
+    if last.cause != "edit" or time >= min(last.time + PAUSE_S, last.began + STATE_S):
+        causes = {0: "edit", **causes}
+    starts = sorted({0, *causes})[:_STATES_PER_SAVE]
+    for start, stop in zip(starts, [*starts[1:], len(changes)], strict=True):
+        state = State(0, causes[start], time, time) if start in causes else states.pop()
+        authors = tuple(dict.fromkeys([*state.authors, *(x.author for x in changes[start:stop])]))
+        has_more = state.has_more_authors or len(authors) > _LISTED_AUTHORS
+        listed = authors[:_LISTED_AUTHORS]
+        states.append(State(last.end + stop, state.cause, state.began, time, listed, has_more))
+    segment = replace(
+        segment,
+        states=tuple(states),
+        update_bytes=segment.update_bytes + sum(len(x.author) + len(x.update) for x in changes),
+    )
+    tail = *(index.tail if last.end else ()), *((each.author, each.update) for each in changes)
+    return Index((*segments, segment), tail, restores=index.restores)
+
+
+def _can_continue(index: Index, cut: Cut) -> bool:
+    if index.has_gap or not index.segments:
+        return False
+    last = index.segments[-1]
+    has_room = last.update_bytes < SEGMENT_BYTES and len(last.states) < _SEGMENT_STATES
+    return has_room and last.generation == cut.head.generation
+
+
+async def _large_deletions(
+    environment: Environment, changes: Sequence[Change], large: int
+) -> list[int]:
+    """Return the indexes at which somebody deletes much: at once, or by holding a key."""
+    found = []
+    runs: dict[str, tuple[int, int]] = {}
+    async for at, change in paced(environment, enumerate(changes)):
+        start, total = runs.pop(change.author, (at, 0))
+        length = _deleted_length(change.update, large)
+        if length:
+            runs[change.author] = start, total + length
+        if length >= large:
+            found.append(at)
+        elif total < large <= total + length:
+            found.append(start)
+    return found
+
+
+def _deleted_length(update: bytes, enough: int) -> int:
+    if update.endswith(b"\0"):  # the number of clients with deletions; no length ends like this
+        return 0
+    reader, length = _Reader(update), 0
+    list(reader.insertions(_MAX_NUMBER, _MAX_NUMBER))
+    for _, start, end in reader.deletions(_MAX_NUMBER):
+        length += end - start
+        if length >= enough:
+            break
+    return length

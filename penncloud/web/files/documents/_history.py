@@ -1,0 +1,52 @@
+"""The history of a document: its states, the changes of one, and the announcement of a restore."""
+
+from __future__ import annotations
+
+from penncloud.services.base.rights import Edit
+from penncloud.services.files.documents.history.passages import fold
+from penncloud.services.files.documents.history.reading import History
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import Pages
+from penncloud.web.core.request import WebRequest
+from penncloud.web.files._entries import with_error_responses
+from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+
+
+class DocumentHistory(Pages):
+    def mount(self, app: Application) -> None:
+        for method, path, function in (
+            ("GET", "history", self.states),
+            ("GET", "history/state", self.state),
+            ("POST", "history/restore", self.expect_restore),
+        ):
+            route = app.route(f"{DOCUMENT_URL}/{path}", methods=[method], access="public")
+            route(with_error_responses(function))
+
+    async def states(self, request: WebRequest, document_id: str) -> bytes:
+        document = await open_document(self._cloud, request, document_id)
+        states = await History(self._cloud.documents, document).states()
+        people = await self._cloud.people.get_many(x for *_, each in states for x in each.authors)
+        return await self._context.long_page(
+            request, "files/document-history-states.html", states=states, people=people
+        )
+
+    async def state(self, request: WebRequest, document_id: str) -> bytes:
+        document = await open_document(self._cloud, request, document_id)
+        pieces = await History(self._cloud.documents, document).pieces(
+            request.query.text("segment"), request.query.integer("number", 0, 0, 2**31)
+        )
+        authors = list(dict.fromkeys(each.author for each in pieces if each.kind != "kept"))
+        return await self._context.long_page(
+            request,
+            "files/document-history-state.html",
+            pieces=pieces,
+            authors=authors,
+            people=await self._cloud.people.get_many(authors),
+            fold=fold,
+        )
+
+    async def expect_restore(self, request: WebRequest, document_id: str) -> bytes:
+        """The editor makes the change itself, so that its user can undo it."""
+        document = await open_document(self._cloud, request, document_id)
+        await History(self._cloud.documents, document.require(Edit)).expect_restore()
+        return b""
