@@ -108,7 +108,7 @@ class CommentJourney(DocumentJourney):
 
         select(ann.page, "in the lab")
         ann.page.keyboard.press("Control+b")
-        expect(bob.page.locator(".cm-content strong")).to_have_count(2)
+        self.wait_for_text(TEXT.replace("in the lab", "**in the lab**"), bob.page)
         check_highlights(["Monday", "the"], *pages)
 
         select(ann.page, "Monday")
