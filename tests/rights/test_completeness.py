@@ -50,6 +50,7 @@ class CompletenessTests(SynchronousTestCase):
             return f"{method} {root if is_tree else rule.rule}"
 
         def match(method, path):
+            method = "GET" if method in ("FOLLOW", "TYPE") else method
             try:
                 return operation(method, routes.bind("").match(path, method, return_rule=True)[0])
             except HTTPException:

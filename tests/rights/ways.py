@@ -15,7 +15,7 @@ from zipfile import ZipFile
 from attrs import define, field, frozen
 
 from tests.rights.servers import Connection, Servers
-from tests.rights.sockets import PushClient
+from tests.rights.sockets import PushClient, SocketClient
 
 _FOR_PASSWORDS = re.compile(
     r"/(dav|calendars|addressbooks|principals|remote\.php|ocs|index\.php/(core|apps|avatar))\b"
@@ -174,6 +174,44 @@ class Push(Way):
         return Answer(is_ok or "notify_file" in body, 0, body)
 
 
+class Editing(Way):
+    """`FOLLOW PATH` or `TYPE PATH`: the socket of a document. The body has the text if that has changed."""
+
+    def __init__(self, servers, login, request, _headers):
+        from tests.web.files.documents.case import Editor
+
+        self._servers = servers
+        self._verb, path = request.split()
+        headers = _credentials(login, "GET", path).items()
+        self._editor = Editor(lambda: SocketClient(servers, path, headers), 1)
+        self._exchange(3)
+        self._first_text = self._text() if self._verb == "FOLLOW" else ""
+
+    def finish(self):
+        editor = self._editor
+        if self._verb == "TYPE" and editor.doc is not None:
+            editor.type("typed")
+        before = self._text()
+        self._exchange(15)
+        body = "" if self._text() == before else self._text()
+        is_ok = bool(editor.socket) and not (editor.refusals or editor.unconfirmed)
+        editor.disconnect()
+        self._exchange(1)
+        # That somebody has left is no change.
+        originals = self._servers.table.originals
+        for row in [each for each in originals if each.startswith(b"document/")]:
+            originals[row] = {k: x for k, x in originals[row].items() if b"present/" not in k}
+        return Answer(is_ok or bool(body), 0, body, self._first_text)
+
+    def _text(self):
+        return "" if self._editor.doc is None else self._editor.text
+
+    def _exchange(self, rounds):
+        for _ in range(rounds):
+            self._servers.clock.advance(0.1)
+            self._editor.exchange()
+
+
 class Notifications(Http):
     """`NOTIFICATION KIND`. The body of the answer has those of this kind, or of this source."""
 
@@ -253,5 +291,7 @@ def begin(servers: Servers, login: Login, request: str, headers=None):
         "IMAP": Imap,
         "SMTP": Submission,
         "PUSH": Push,
+        "FOLLOW": Editing,
+        "TYPE": Editing,
     }
     return ways.get(request.partition(" ")[0], Http)(servers, login, request, headers or {})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, Self
 
 from penncloud.services.base.blobs import BLOB_PREVIEWS
@@ -17,8 +17,10 @@ from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
 from penncloud.services.files import word_search
 from penncloud.services.files.access_requests import REQUEST_LIMIT, AccessRequests
+from penncloud.services.files.audience_documents import AudienceDocuments
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
+from penncloud.services.files.documents.history.deletion import HistoryDeletion
 from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
@@ -26,14 +28,16 @@ from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.deletion import delete_owner
+from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.legacy import build_index, count_folder_sizes, count_used
 from penncloud.services.files.lifecycle.references import FileReferences
 from penncloud.services.files.lifecycle.restoring import FileRestore
-from penncloud.services.files.notifications import ShareNotifications
+from penncloud.services.files.notifications import FileNotifications
 from penncloud.services.files.search.name_search import NAME_ROWS
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
+from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX
 from penncloud.services.files.shares.links import INDEX_LINKS, LINK_INDEX, POINTER_ROWS
 from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.tree.index import INDEX
@@ -55,6 +59,7 @@ class FilesFeature(Feature):
         PHOTO_SIZE_ROWS,
         POINTER_ROWS,
         LINK_INDEX,
+        AUDIENCE_INDEX,
         BLOB_PREVIEWS,
         DOCUMENT_ROWS,
     )
@@ -76,7 +81,11 @@ class FilesFeature(Feature):
         self._renderer = Renderer(common.environment.reactor)
 
     def notification_source(self) -> Source:
-        return ShareNotifications(self.files, AccessRequests(self._common, self.files))
+        requests = AccessRequests(self._common, self.files)
+        return FileNotifications(self.files, requests, self.documents)
+
+    def offers(self) -> Sequence[object]:
+        return AudienceDocuments(self._trees), HistoryDeletion(self.documents)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
@@ -119,7 +128,8 @@ class FilesFeature(Feature):
 
     async def restore(self, saved: Self, restoration: Restoration) -> None:
         owner = restoration.owner
-        await FileRestore(saved.files.tree(owner), self.files.as_owner(owner), restoration).run()
+        tree = self.files.as_owner(owner)
+        await FileRestore(saved.files.tree(owner), tree, restoration, self.documents).run()
 
     def inheritance(self) -> Inheritance:
         return Inheritance(
@@ -147,6 +157,8 @@ class FilesFeature(Feature):
         # It was saved at another moment than the files. The migrations start over, and request a new one.
         if WORD_ROWS.matches(row) or PHOTO_SIZE_ROWS.matches(row):
             await Row(self._table, row).delete_all()
+        for owner in FILE_ROWS.values_of(row) or ():
+            await OwnedDocuments(self._trees, owner).repair_restored()
 
     async def _index(self, owner: str) -> float | None:
         due = (

@@ -18,6 +18,7 @@ from penncloud.services.files.home.activity import Activity, read_activity
 from penncloud.services.files.home.home import Home, share_of
 from penncloud.services.files.home.partial_uploads import PartialUploads
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.search.word_index import WordIndex
 from penncloud.services.files.shares.links import OpenLink, open_link
 from penncloud.services.files.shares.shares import Shares
@@ -105,6 +106,7 @@ class Files:
             await Trash(tree).delete_expired(),
             await self.shares(owner).remove_expired(),
             None if await Trash(tree).delete_detached() else tree.now(),
+            await OwnedDocuments(self.trees, owner).clean_up(),
         ]
         await trim_logs(tree, [each for each in followers if each is not None])
         due += await Uploads(tree).delete_old_marks(), await delete_old_marks(tree, tree.now())

@@ -1,8 +1,32 @@
 """The rows of the table. Each module has things, a function `build` that makes them, and `SECTIONS`."""
 
-from tests.rights.rows import accounts, calendars, chat, console, contacts, files, mail, public
+from tests.rights.rows import (
+    accounts,
+    calendars,
+    chat,
+    console,
+    contacts,
+    document_comments,
+    document_history,
+    documents,
+    files,
+    mail,
+    public,
+)
 
 # Mail is first, so that its messages have the first UIDs.
-FEATURES = (mail, files, chat, calendars, contacts, accounts, console, public)
+FEATURES = (
+    mail,
+    files,
+    chat,
+    calendars,
+    contacts,
+    document_history,
+    accounts,
+    console,
+    public,
+    documents,
+    document_comments,
+)
 SECTIONS = [section for feature in FEATURES for section in feature.SECTIONS]
 THINGS = list(dict.fromkeys(thing for section in SECTIONS for thing in section.things))

@@ -15,7 +15,15 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.links import NoSuchLink, open_link
-from penncloud.services.files.tree.entries import VISITOR, Denied, Entry, Folder, ReadOnly
+from penncloud.services.files.tree.document_marks import MOVES
+from penncloud.services.files.tree.entries import (
+    VISITOR,
+    Denied,
+    Entry,
+    Folder,
+    NoSuchEntry,
+    ReadOnly,
+)
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.identity.rows import USER_ROWS
 
@@ -105,8 +113,14 @@ class FileState(NamedTuple):
 
 
 async def read_file_state(trees: Trees, address: Address) -> FileState:
-    """Raises NoSuchEntry."""
-    folder, file = await trees.tree(address.owner).find_id(address.entry_id)
+    """Follow the file if it has just been moved to another owner. Raises NoSuchEntry."""
+    tree = trees.tree(address.owner)
+    try:
+        folder, file = await tree.find_id(address.entry_id)
+    except NoSuchEntry:
+        if move := await tree.row.get(MOVES[address.entry_id]):
+            return await read_file_state(trees, Address(move.owner, move.file_id))
+        raise
     path = *folder.path, (file.id, file.name)
     stamps = await gather(trees.grants.stamp(FILES, address.owner, each) for each, _ in path)
     return FileState(file.etag, (address, path, *stamps))

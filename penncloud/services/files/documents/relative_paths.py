@@ -9,6 +9,7 @@ from urllib.parse import unquote
 
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.access import Document, User
+from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
@@ -26,10 +27,10 @@ def parse_path(reference: str) -> str:
 
 
 async def find_for_visitor(
-    trees: Trees, document: Document[Read], path: str
+    documents: Documents, document: Document[Read], path: str
 ) -> tuple[Folder, Entry]:
     """Return what a path leads to, as the visitor sees it. Raises NoSuchTarget, whatever the cause."""
-    visitor = document.visitor
+    trees, visitor = documents.trees, document.visitor
     with suppress(FilesError):
         entry = await find_for_owner(trees, document.address, path)
         return await visitor.find(trees, Address(document.address.owner, entry.id))

@@ -1,4 +1,4 @@
-"""The cells of a document, and the cell that connects its file with it."""
+"""The cells of a document. `tree.document_marks` connects its file with it."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from penncloud.services.base.records import (
     msgpack_of,
 )
 from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.cells import new_id
-from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.store.table import Conflict, SubOperation
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
@@ -72,6 +72,10 @@ class Head(msgspec.Struct, frozen=True, omit_defaults=True):
     lacks_space: bool = False  # The owner's quota keeps the file from being written.
     retired: tuple[Retired, ...] = ()
 
+    @property
+    def address(self) -> Address:
+        return Address(self.owner, self.file_id)
+
 
 class Change(msgspec.Struct, frozen=True, array_like=True):
     """A Yjs update. `author` is a username, or `VISITOR` followed by the name that a guest has given."""
@@ -81,16 +85,6 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
     is_from_file: bool = False  # Then the snapshot has it already.
 
 
-class Mark(msgspec.Struct, frozen=True):
-    """The document of a file. The mutation that writes the file also writes the position that it has."""
-
-    document_id: str
-    position: int = 0
-
-
-MARKS: Final = FILE_ROWS.columns(
-    "document/ID", json_of(Mark), "the document of a file, and how much of its log the file has"
-)
 HEAD: Final = DOCUMENT_ROWS.column(
     "head", json_of(Head), "the file, and the snapshot that equals it"
 )

@@ -11,16 +11,15 @@ from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.documents.access import Document, Visitor
+from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.renewal import delete_unused, renew
 from penncloud.services.files.documents.replica import NoSuchDocument, Replica
 from penncloud.services.files.documents.rows import (
     DOCUMENT_ROWS,
     HEAD,
     LAST,
-    MARKS,
     SAVING,
     Head,
-    Mark,
     new_snapshot,
 )
 from penncloud.services.files.documents.saving import Saver, read_text
@@ -28,7 +27,8 @@ from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import if_unchanged, is_id, new_id
-from penncloud.services.files.tree.entries import Entry, NoSuchEntry
+from penncloud.services.files.tree.document_marks import MARKS, MOVES, Mark
+from penncloud.services.files.tree.entries import Entry, FilesError, NoSuchEntry
 from penncloud.services.identity.quotas import QuotaExceeded
 
 # A document that has not been edited for so long is renewed if it has this overhead.
@@ -37,6 +37,11 @@ IDLE_OVERHEAD_BYTES: Final = 32 * 1024
 # Completing a save, merging the file, saving, and some attempts that lose against other processes.
 _MAX_STEPS: Final = 8
 _LONGEST_PAUSE_S: Final = 3600.0
+
+
+class BeingMoved(FilesError):
+    def __init__(self) -> None:
+        super().__init__("this file is being moved; try again in a minute")
 
 
 @frozen
@@ -51,36 +56,53 @@ class Documents:
         head = await row.get(HEAD) if is_id(document_id) else None
         if head is None:
             raise NoSuchDocument
-        address = Address(head.owner, head.file_id)
+        address = head.address
         try:
             folder, file = await visitor.find(self.trees, address)
         except NoSuchEntry as error:
-            raise NoSuchDocument from error
+            head = await follow(self.trees, row)
+            if head is None or head.address == address:
+                raise NoSuchDocument from error
+            return await self.open(visitor, document_id)
         return Document(document_id, visitor, address, folder, file, row)
 
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a file, which is created if necessary. The file does not change."""
         folder, file = await visitor.find(self.trees, address)
-        document_id = await self._ensure(address)
+        document_id = await self.ensure(address)
         return Document(document_id, visitor, address, folder, file, self.row(document_id))
 
     def row(self, document_id: str) -> Row:
         return DOCUMENT_ROWS.open(self.trees.table, document_id)
 
+    async def delete(self, document_id: str) -> None:
+        """The head goes first, because each write depends on it."""
+        await self.row(document_id).delete(HEAD)
+        await self.row(document_id).delete_all()
+
     @retry_on_conflict
-    async def _ensure(self, address: Address) -> str:
+    async def ensure(self, address: Address) -> str:
+        """Like `open_file` without a check of rights. Return the id of the document."""
         tree = self.trees.as_owner(address.owner)
         _, file = await tree.find_id(address.entry_id)
-        slot = await tree.row.read(MARKS[file.id])
-        mark = slot.value or Mark(new_id(tree.environment))
-        head = await self.row(mark.document_id).get(HEAD) if slot else None
-        if head is None:
-            stored = await read_text(tree, file)
-            # The mark comes first, because only it leads to the row.
-            await tree.writable_row().mutate([if_unchanged(file), *slot.replace(mark)])
-            await self._create(mark, address.owner, file, stored)
-        elif head.etag != file.etag:
-            await self.save(mark.document_id)
+        slot, move = await tree.row.read_many((MARKS[file.id], MOVES[file.id]))
+        mark = move.value.mark if move.value else slot.value
+        head = await follow(self.trees, self.row(mark.document_id)) if mark else None
+        if mark and head and head.address == address:
+            if slot and head.etag != file.etag:
+                await self.save(mark.document_id)
+            return mark.document_id
+        if slot.value and slot.value.awaited_until > tree.now():
+            raise BeingMoved
+        # Only the mark of an unfinished creation is used again. Others are left over from moves.
+        if mark is None or head or move or mark.awaited_until:
+            mark = Mark(new_id(tree.environment))
+        stored = await read_text(tree, file)
+        # The mark comes first, because only it leads to the row.
+        await tree.writable_row().mutate(
+            [if_unchanged(file), *slot.replace(mark), *move.replace(None)]
+        )
+        await self._create(mark, address.owner, file, stored)
         return mark.document_id
 
     async def _create(self, mark: Mark, owner: str, file: Entry, stored: StoredText) -> None:
@@ -106,6 +128,7 @@ class Documents:
     @retry_on_conflict
     async def save(self, document_id: str) -> Replica:
         """Merge the changes of the file, and write all edits so far to it if there is space."""
+        await follow(self.trees, self.row(document_id))
         replica = await Replica.load(self.trees.environment, self.row(document_id))
         for _ in range(_MAX_STEPS):
             cut = replica.cut()
@@ -139,5 +162,15 @@ class Documents:
         """Return False if the edits have to wait: for space, or for their file to leave the trash."""
         try:
             return not (await self.save(document_id)).head.lacks_space
-        except (NoSuchEntry, NotEditable, QuotaExceeded):
+        except (NotEditable, QuotaExceeded):
+            return False
+        except NoSuchEntry:
+            head = await self.row(document_id).get(HEAD)
+            # Version 0.4 deletes an owner with all marks, so no cleanup finds this document.
+            if (
+                head
+                and not await self.trees.tree(head.owner).exists()
+                and head == await self.row(document_id).get(HEAD)
+            ):
+                await self.delete(document_id)
             return False

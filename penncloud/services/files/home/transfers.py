@@ -18,6 +18,7 @@ from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import SAVING_S, find_aside
+from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import (
     ROOT,
     Backup,
@@ -37,6 +38,7 @@ from penncloud.services.files.tree.temporary_names import (
     is_temporary_folder,
 )
 from penncloud.services.files.writing.copying import Copier
+from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.saving import (
     find_successor,
@@ -127,7 +129,11 @@ class Transfers:
         if not entry.owner:
             # A person can take the same steps, and then expects the file in the trash.
             shares = Shares(place.tree)
-            if not entry.has_versions and entry.id not in await shares.shared_ids():
+            if not (
+                entry.has_versions
+                or entry.id in await shares.shared_ids()
+                or await place.tree.row.get(MARKS[entry.id]) is not None
+            ):
                 return False
             with place.errors_as_seen():
                 return await merge_with_successor(place.tree, original)
@@ -302,7 +308,7 @@ async def _check_arrival(
 async def _move_between(
     source: Place[Edit], item: Item, target: Place[Edit], destination: Item, overwrite: bool
 ) -> BatchResult:
-    """Copy an entry with its versions to another owner, and then delete it.
+    """Copy an entry with its versions and documents to another owner, and then delete it.
 
     It stays in the trash if it belongs to somebody else, or if the copy lacks something.
     """
@@ -311,9 +317,22 @@ async def _move_between(
     with target.errors_as_seen():
         copy = await copier.copy(item, destination.folder, destination.name, overwrite=overwrite)
     has_all_versions = await copier.copy_versions()
-    result = await Editor(source.tree).delete([item])
+    documents = DocumentMoves(source.tree, copier)
+    try:
+        with target.errors_as_seen():
+            item = await documents.begin(item)
+        result = await Editor(source.tree).delete([item])
+    finally:
+        await documents.end()
     deleted = result.single()
     is_unchanged = (deleted.version, deleted.tree_version) == (entry.version, entry.tree_version)
-    if is_unchanged and has_all_versions and not source.shared:
+    if (
+        is_unchanged
+        and has_all_versions
+        and not source.shared
+        and not await documents.has_left_any()
+    ):
         await Trash(source.require(Manage).tree).delete_forever(result.trash_ids)
+    if (latest := copier.moved.get(entry.id)) and latest.etag != copy.etag:
+        _, copy = await target.tree.find_id(copy.id)
     return BatchResult([copy])

@@ -11,6 +11,7 @@ import math
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.partial_uploads import PartialUploads, end_uploads_of_others
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.inheritance import HEIR, find_heir, hand_over
 
 
@@ -30,6 +31,7 @@ async def delete_owner(trees: Trees, owner: str) -> None:
     await trees.shares(owner).delete_all()
     await end_uploads_of_others(trees, owner)
     await PartialUploads(trees, owner).delete_all()
+    await OwnedDocuments(trees, owner).delete_all()
     await Trash(tree).delete_all(with_tree=heir is None)
     row = tree.writable_row()
     # Deleting a joined blob makes garbage of its parts.

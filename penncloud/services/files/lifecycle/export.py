@@ -3,20 +3,26 @@
     home/PATH                     the owner's files and folders, without what others share with the owner
     trash/NUMBER/PATH             each deleted file or folder under its former path, the oldest first
     versions/PATH/NAME (NUMBER)   the earlier contents of a file in `home` or `trash`, the oldest first
+    comments/PATH/comments.json   the comments on a file in `home` or `trash`
     shares.json, links.json, favourites.json
+
+A text file includes the edits that its document has not yet written to it.
 
 Links have neither their tokens nor their passwords, because they keep working for an heir.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final
 
-from penncloud.services.base.declarations import ExportedFile, json_file
+from penncloud.services.base.declarations import ExportedFile, json_file, small_file
+from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
+from penncloud.services.files.documents.comments import exported_comments
+from penncloud.services.files.documents.unsaved import document_rows, unsaved_content
 from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.home.favourites import Favourites, is_shared
 from penncloud.services.files.home.home import Home
@@ -31,14 +37,14 @@ async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
     tree, home = trees.as_owner(owner), Home(trees, owner)
     favourites = Favourites(tree)
     await favourites.load_all()
-    favourite_paths = []
+    favourite_paths, documents = [], await document_rows(tree)
     yield ExportedFile("home", None)
     async for names, entry in tree.descendants(ROOT):
         if favourites.includes(entry):
             favourite_paths.append("/".join(names))
-        async for file in _with_versions(tree, "/".join(("home", *names)), entry):
+        async for file in _with_versions(tree, documents, "/".join(("home", *names)), entry):
             yield file
-    async for file in _trash(tree):
+    async for file in _trash(tree, documents):
         yield file
     favourite_paths += await _shared_favourites(home, favourites)
     yield json_file("favourites.json", favourite_paths)
@@ -63,7 +69,7 @@ async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
     yield json_file("links.json", links)
 
 
-async def _trash(tree: Tree[Read]) -> AsyncIterator[ExportedFile]:
+async def _trash(tree: Tree[Read], documents: Mapping[str, Row]) -> AsyncIterator[ExportedFile]:
     number = 0
     async for trashed in all_trashed(tree):
         top = trashed.entry
@@ -71,19 +77,27 @@ async def _trash(tree: Tree[Read]) -> AsyncIterator[ExportedFile]:
             continue
         number += 1
         path = "/".join(("trash", str(number), *trashed.path, top.name))
-        async for file in _with_versions(tree, path, top):
+        async for file in _with_versions(tree, documents, path, top):
             yield file
         if top.is_folder:
             async for names, entry in tree.descendants(top.id):
-                async for file in _with_versions(tree, "/".join((path, *names)), entry):
+                async for file in _with_versions(tree, documents, "/".join((path, *names)), entry):
                     yield file
 
 
-async def _with_versions(tree: Tree[Read], path: str, entry: Entry) -> AsyncIterator[ExportedFile]:
+async def _with_versions(
+    tree: Tree[Read], documents: Mapping[str, Row], path: str, entry: Entry
+) -> AsyncIterator[ExportedFile]:
     if entry.is_folder:
         yield ExportedFile(path, None, entry.modified)
         return
-    yield ExportedFile(path, tree.read(entry), entry.modified, entry.size)
+    row = documents.get(entry.id)
+    if row and (content := await unsaved_content(tree, entry, row)) is not None:
+        yield small_file(path, content)
+    else:
+        yield ExportedFile(path, tree.read(entry), entry.modified, entry.size)
+    if row and (comments := await exported_comments(row)):
+        yield json_file(f"comments/{path}/comments.json", comments)
     for number, version in enumerate(await tree.versions(entry), 1):
         version_path = f"versions/{path}/{numbered_name(entry.name, number)}"
         yield ExportedFile(

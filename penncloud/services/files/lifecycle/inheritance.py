@@ -28,6 +28,7 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.history.versions import append_version
 from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.legacy import count_folder_sizes
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.cells import MAX_DEPTH, new_id, put_entry, put_new_folder
@@ -121,7 +122,7 @@ async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
         await source.writable_row().put_if_version(HEIR, 0, heir)
     if not heir.is_complete:
         top_id = await top_folder_id(source)
-        await _Copy(source, top_id, target, heir.folder_id).complete()
+        await _Copy(source, top_id, target, heir.folder_id).complete(OwnedDocuments(trees, owner))
         await trees.shares(owner).hand_over(heir_name, {top_id: heir.folder_id})
         complete = msgspec.structs.replace(heir, is_complete=True)
         await source.writable_row().mutate([HEIR.if_value(heir), HEIR.put(complete)])
@@ -156,7 +157,7 @@ class _Copy:
         """The cell with the state of the copy. It stays, so that a delayed server cannot begin again."""
         return _STATES[self._folder_id]
 
-    async def complete(self) -> None:
+    async def complete(self, documents: OwnedDocuments) -> None:
         """Copy the remaining entries. Raises Conflict if another server is at the same step."""
         row = self._target.row
         state = await row.get(self._column)
@@ -175,6 +176,7 @@ class _Copy:
                 # Conflict: another server has made this step.
                 with suppress(Conflict):
                     await self._advance(found)
+        await documents.hand_over(self._target.user, self._column.if_value(_COPYING))
         await self._show()
 
     async def _begin(self) -> None:

@@ -1,6 +1,7 @@
 """Brings an owner's files back from a backup. Nothing is deleted, and repeating it adds nothing.
 
-A file or folder is recognized by its id, also if it was renamed or moved, and otherwise by its path.
+A file or folder is recognized by its id, also if it was renamed or moved, and otherwise by its path. A text
+file comes back with the comments, the pictures and the unsaved edits of its document.
 """
 
 from __future__ import annotations
@@ -12,8 +13,15 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.records import Row
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.contents.text_formats import NotEditable
+from penncloud.services.files.documents.comments import copy_comments
+from penncloud.services.files.documents.pasted_pictures import copy_pictures
+from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.documents.unsaved import document_rows, unsaved_content
+from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
@@ -31,6 +39,7 @@ class FileRestore:
     _saved: Tree[Read]
     _tree: Tree[Edit]
     _restoration: Restoration
+    _documents: Documents
 
     async def run(self) -> None:
         """Raises QuotaExceeded, Unavailable."""
@@ -38,6 +47,7 @@ class FileRestore:
         folders = {ROOT: ROOT}  # the present id by the saved one
         if wanted.folder and not await self._has_wanted_folder():
             return
+        documents = await document_rows(self._saved)
         async for path, entry in self._saved.descendants(ROOT):
             if entry.folder not in folders or not (
                 wanted.includes(path) or wanted.leads_to_folder(path)
@@ -46,7 +56,7 @@ class FileRestore:
             try:
                 if entry.is_folder:
                     folders[entry.id] = await self._folder(entry, folders[entry.folder])
-                elif await self._file(entry, folders[entry.folder]):
+                elif await self._file(entry, folders[entry.folder], documents.get(entry.id)):
                     wanted.add("/".join(path))
                 else:
                     wanted.present += 1
@@ -78,41 +88,59 @@ class FileRestore:
             )
         return present.id
 
-    async def _file(self, saved: Entry, folder_id: str) -> bool:
+    async def _file(self, saved: Entry, folder_id: str, document: Row | None) -> bool:
         """Restore a file unless its content is there, and return whether that was necessary."""
+        edited = await unsaved_content(self._saved, saved, document) if document else None
+        file, is_new = await self._content(saved, folder_id, edited)
+        if document:
+            with suppress(NotEditable):
+                document_id = await self._documents.ensure(Address(self._tree.user, file.id))
+                await copy_comments(document, self._documents.row(document_id))
+                await copy_pictures(document, self._documents.row(document_id))
+        return is_new
+
+    async def _content(
+        self, saved: Entry, folder_id: str, edited: bytes | None
+    ) -> tuple[Entry, bool]:
+        """Return the file that has the saved content, or else `edited`, and whether that was written."""
         name, replaced = saved.name, None
         if present := await self._find(saved, folder_id):
-            if await self._is_same(saved, present):
-                return False
+            if await self._is_same(saved, present, edited):
+                return present, False
             folder_id, name = present.folder, present.name
             if self._restoration.replaces and present.is_own_file:
                 replaced = present.version
             else:
                 name = self._other_name(saved, present)
                 beside = await self._tree.find(folder_id, name)
-                if beside is not None and await self._is_same(saved, beside):
-                    return False
+                if beside is not None and await self._is_same(saved, beside, edited):
+                    return beside, False
         upload = await Uploads(self._tree).start(
             folder_id,
             name,
-            size_bytes=saved.size,
+            size_bytes=saved.size if edited is None else len(edited),
             replace=replaced,
             keep_both=replaced is None,
             modified=saved.modified,
             created=saved.created,
-            checksum=saved.checksum,
+            checksum=saved.checksum if edited is None else "",
             properties=saved.properties,
         )
         try:
-            async for piece in self._saved.read(saved):
-                await upload.write(piece)
-            await upload.finish()
+            if edited is None:
+                async for piece in self._saved.read(saved):
+                    await upload.write(piece)
+            else:
+                await upload.write(edited)
+            return await upload.finish(), True
         except BaseException:
             await upload.abort()
             raise
-        return True
 
-    async def _is_same(self, saved: Entry, present: Entry) -> bool:
+    async def _is_same(self, saved: Entry, present: Entry, edited: bytes | None) -> bool:
+        if edited is not None:
+            fits = present.is_own_file and present.size == len(edited)
+            return fits and hashlib.sha256(edited).digest() == await _digest(self._tree, present)
         if not present.is_own_file or present.size != saved.size:
             return False
         if present.blob.id == saved.blob.id:

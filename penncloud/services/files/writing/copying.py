@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import aclosing, suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from attrs import define, field
 
@@ -24,6 +24,12 @@ from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
 
 
+class CopiedFile(NamedTuple):
+    id: str
+    etag: str
+    original_etag: str
+
+
 @define
 class Copier:
     """Makes one copy. `is_move`: the copy will replace the original, so it keeps the times of creation."""
@@ -31,6 +37,8 @@ class Copier:
     source: Tree[Read]
     target: Tree[Edit]
     is_move: bool = False
+    # Of a move: the copies by the ids of their originals; None if the content went into an existing file.
+    moved: dict[str, CopiedFile | None] = field(factory=dict)
     # Files with versions, and their copies; None if the content went into an existing file.
     _with_versions: list[tuple[Entry, Entry | None]] = field(factory=list)
 
@@ -54,6 +62,7 @@ class Copier:
                 raise IntoItself(entry)
             if existing.is_own_file and not entry.is_folder:
                 self._with_versions.append((entry, None))
+                self.moved[entry.id] = None
                 return await self.copy_file(entry, target_id, name, overwrite=True)
         if entry.size:
             await Space(self.target).check(entry.size)
@@ -99,6 +108,9 @@ class Copier:
             # If the copy already has versions, it continues another file, see `aside`.
             if self.is_move and original.has_versions:
                 self._with_versions.append((original, None if copy.has_versions else copy))
+            if self.is_move:
+                copied = CopiedFile(copy.id, copy.etag, original.etag)
+                self.moved[original.id] = None if copy.has_versions else copied
             return copy
         copy = await Editor(self.target).create_folder(target_id, name, created=created)
         async for entry in self.source.children(original.id):

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+from penncloud.web.files.documents._comments import CommentRoutes
+from penncloud.web.files.documents._history import DocumentHistory
+from penncloud.web.files.documents._neighbours import Neighbours
 from penncloud.web.files.documents._page import guest_editor, user_editor
 from penncloud.web.files.documents._socket import DocumentSockets
 
@@ -12,3 +15,6 @@ __all__ = ["guest_editor", "mount_documents", "user_editor"]
 
 def mount_documents(app: Application, context: WebContext) -> None:
     DocumentSockets(context).mount(app)
+    DocumentHistory(context).mount(app)
+    Neighbours(context).mount(app)
+    CommentRoutes(context).mount(app)

@@ -84,8 +84,8 @@ class Neighbours(Pages):
     async def link(self, request: WebRequest, document_id: str) -> bytes:
         document = await open_document(self._cloud, request, document_id)
         reference = request.query.text("path")
-        trees = self._cloud.documents.trees
-        folder, entry = await find_for_visitor(trees, document, parse_path(reference))
+        documents = self._cloud.documents
+        folder, entry = await find_for_visitor(documents, document, parse_path(reference))
         names = *folder.names, entry.name
         url = url_of(names)
         if isinstance(guest := document.visitor, Guest):
@@ -101,7 +101,7 @@ class Neighbours(Pages):
         documents, path = self._cloud.documents, parse_path(request.query.text("path"))
         file = await PastedPictures(documents).find(document, path)
         if file is None:
-            _, file = await find_for_visitor(documents.trees, document, path)
+            _, file = await find_for_visitor(documents, document, path)
         return document.address.owner, file
 
     async def _confirm_login(self, request: WebRequest) -> None:

@@ -1,0 +1,47 @@
+"""Points a document to its file after that has got another owner, see `writing.document_moves`."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import Row
+from penncloud.services.files.documents.rows import HEAD, Head
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.cells import TREE, if_unchanged
+from penncloud.services.files.tree.document_marks import MARKS, MOVES
+from penncloud.services.files.tree.entries import if_exists
+
+
+@retry_on_conflict
+async def follow(trees: Trees, row: Row) -> Head | None:
+    """Complete the moves of a document's file, or undo one that has failed. Return the head."""
+    while True:  # Each move leads to a newer file.
+        slot = await row.read(HEAD)
+        head = slot.value
+        if head is None or (target := await _decide(trees, head.address)) is None:
+            return head
+        await row.mutate(slot.replace(pointed_to(head, target)))
+
+
+def pointed_to(head: Head, file: Address) -> Head:
+    """Return the head for a copy of its file. The next save finds out whether that has the same text."""
+    return replace(head, owner=file.owner, file_id=file.entry_id, etag="", stretch_began=0.0)
+
+
+async def _decide(trees: Trees, address: Address) -> Address | None:
+    """Return where a file has been moved, if it has. Raises Conflict."""
+    tree, file_id = trees.as_owner(address.owner), address.entry_id
+    slot, state = await tree.row.read_many((MOVES[file_id], TREE))
+    if (move := slot.value) is None:
+        return None
+    found = None if move.is_done else await if_exists(tree.find_id(file_id))
+    if found is None:
+        await tree.writable_row().mutate(slot.replace(replace(move, is_done=True)))
+        return Address(move.owner, move.file_id)
+    if move.until <= tree.now() or state.value == "closed":
+        exists = state.if_unchanged(), if_unchanged(found[1])
+        undoing = *slot.replace(None), MARKS[file_id].put(move.mark)
+        await tree.writable_row().mutate([*exists, *undoing])
+    return None

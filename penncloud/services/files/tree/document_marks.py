@@ -1,0 +1,42 @@
+"""The cells in an owner's row that connect files with their documents, see the package `documents`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.records import json_of
+from penncloud.services.files.tree.rows import FILE_ROWS
+
+# The time in which a document has to get to another owner. After that, the attempt counts as failed.
+MOVING_S: Final = 60.0
+
+
+class Mark(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The document of a file. The mutation that writes the file also writes the position that it has.
+
+    It counts only if the head of the document names this file. Until `awaited_until`, that may yet happen.
+    """
+
+    document_id: str
+    position: int = 0
+    awaited_until: float = 0.0  # Unix seconds
+
+
+class Move(msgspec.Struct, frozen=True):
+    """Replaces the mark of a file that has been copied to `owner`, and is about to be deleted."""
+
+    mark: Mark
+    owner: str
+    file_id: str
+    until: float  # Unix seconds
+    is_done: bool = False  # The file was deleted, even if it has left the trash since.
+
+
+MARKS: Final = FILE_ROWS.columns(
+    "document/ID", json_of(Mark), "the document of a file, and how much of its log the file has"
+)
+MOVES: Final = FILE_ROWS.columns(
+    "document-move/ID", json_of(Move), "the file of another owner to which that document goes"
+)

@@ -1,0 +1,74 @@
+"""The editor in which people write together: its page, socket, pictures and links."""
+
+from attrs import evolve
+
+from tests.rights.rows.files import LEFT, OWN, SHARED, SINGLE, TEAM
+from tests.rights.table import EDIT, HOLD, LINK, NOBODY, READ, VISIT, Section, changes, does, sees
+
+URL = "/file/document/$edited"
+_FOLDERS = (OWN, SHARED, TEAM, LEFT)
+_NEWS = "PUT /dav/$path$edited_name $fresh news $secret"
+
+
+def build(world):
+    for thing in _FOLDERS:
+        world.make(thing, "PUT /dav/$path/together.md $secret")
+        world.define(thing, edited_name="/together.md", beside="p.png")
+        _open(world, thing, "$path", "together.md")
+    world.define(SINGLE, edited_name="", beside="in/p.png")
+    _open(world, SINGLE, "Own", "single.txt")
+    request = 'POST /api/v1/links {"path": "/$path/together.md", "can_edit": true}'
+    for thing in (OWN, TEAM, LEFT):
+        world.define(thing, my_link_to_edit="0" * 32)
+        for role in sorted(thing.rights[VISIT]):
+            link = world.send(thing.holder if role == LINK else role, request, thing)
+            world.define(thing, role, my_link_to_edit=link.json["id"])
+
+
+def _open(world, thing, path, name):
+    folder = world.make(thing, f"GET /files/{path}/").find(r'data-folder="([^"]+)"')
+    picker = world.make(thing, f"GET /file/picker?folder={folder}")
+    address = picker.find(rf'data-name="{name}" data-url="/f/([^"]+)"')
+    page = world.make(thing, f"GET /file/edit?id={address}")
+    world.define(thing, edited_address=address, edited=page.find('data-document="(.+?)"'))
+    world.define(thing, pasted=world.make(thing, f"POST {URL}/picture $png$secret").json["path"])
+
+
+def _follows(query, may):
+    return sees(f"FOLLOW {URL}/socket?{query}", may, shows="news $secret", then=_NEWS)
+
+
+def _types(query, may):
+    # With `then`, a row has its own servers. So no other row is blamed when the editors leave.
+    return changes(f"TYPE {URL}/socket?{query}", may, then="OPTIONS /dav")
+
+
+USERS = [
+    sees("GET /file/edit?id=$edited_address", READ, shows="data-document"),
+    _follows("", READ),
+    _types("", EDIT),
+    sees(f"GET {URL}/picture?path=$pasted", READ),
+    changes(f"POST {URL}/picture $png", EDIT),
+]
+BESIDE = f"GET {URL}/(picture|link)?path=$beside"
+GUESTS = [
+    _follows("link=($my_link|$my_link_to_edit)", VISIT),
+    _follows("link=($my_link_in|$link)", NOBODY),
+    _types("link=$my_link_to_edit", VISIT),
+    _types("link=($my_link|$my_link_in)", NOBODY),
+    sees(f"GET {URL}/picture?path=$pasted&link=($my_link|$my_link_to_edit)", VISIT),
+    sees(f"GET {URL}/picture?path=$pasted&link=($my_link_in|$link)", NOBODY),
+    changes(f"POST {URL}/picture?link=$my_link_to_edit $png", VISIT),
+    changes(f"POST {URL}/picture?link=($my_link|$my_link_in) $png", NOBODY),
+    does(f"{BESIDE}&link=$my_link", VISIT),
+    does(f"{BESIDE}&link=($my_link_to_edit|$my_link_in|$link)", NOBODY),
+]
+# A disabled owner can send no request for `then`.
+OF_DISABLED = [evolve(each, then="") for each in USERS + GUESTS if each.then != _NEWS]
+
+SECTIONS = [
+    Section("editor", (OWN, SHARED, TEAM), "files", [*USERS, does(BESIDE, READ)]),
+    Section("editor", [SINGLE], "files", [*USERS, does(BESIDE, HOLD)]),
+    Section("guests", (OWN, TEAM), "files", GUESTS),
+    Section("editor", [LEFT], "files", OF_DISABLED),
+]
