@@ -7,6 +7,8 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.platform.i18n import Wording, wording_of
+
 Level = Literal["ok", "warn", "bad"]
 LEVELS: Final[tuple[Level, ...]] = ("bad", "warn", "ok")
 
@@ -16,6 +18,7 @@ class Finding(msgspec.Struct, frozen=True):
 
     key: tells the problems of a subject apart. Unlike the text, it stays the same while a problem lasts.
     url: the path of the page of the admin console that helps, if there is one.
+    wordings: by field, those of the texts that were given as messages. The fields are plain English.
     """
 
     level: Level
@@ -24,6 +27,17 @@ class Finding(msgspec.Struct, frozen=True):
     advice: str = ""
     key: str = ""
     url: str = ""
+    wordings: dict[str, Wording] = {}
+
+    def __post_init__(self) -> None:
+        for name in ("subject", "text", "advice"):
+            if wording := wording_of(text := getattr(self, name)):
+                msgspec.structs.force_setattr(self, name, str(text))
+                msgspec.structs.force_setattr(self, "wordings", self.wordings | {name: wording})
+
+    def message(self, name: Literal["subject", "text", "advice"]) -> str:
+        """Return a text as it was given, so that it can be translated."""
+        return self.wordings[name].message() if name in self.wordings else str(getattr(self, name))
 
     @property
     def id(self) -> str:
