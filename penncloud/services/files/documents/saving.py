@@ -36,6 +36,7 @@ from penncloud.services.files.documents.rows import (
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, check_size
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.aside import is_being_replaced
 from penncloud.services.files.tree.cells import if_unchanged
 from penncloud.services.files.tree.document_marks import MARKS, Mark
 from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
@@ -91,7 +92,7 @@ class Saver:
                 if not file.size and 0 <= tree.now() - (file.uploaded or 0) < EMPTIED_S:
                     return False
                 await self._merge_file(tree, file)
-            elif cut.unsaved:
+            elif cut.unsaved and not await is_being_replaced(tree, file):
                 return await self._save(
                     file, mark.replace(Mark(mark.value.document_id, cut.position))
                 )

@@ -25,6 +25,8 @@ from penncloud.store.table import Conflict, DeleteCell, SubOperation
 
 # Maximum time between two steps of a program that saves a file.
 SAVING_S: Final = 120.0
+# The time in which a program usually writes the new content of a text.
+_REPLACING_S: Final = 15.0
 # Marks are kept for uploads that began in time.
 _KEPT_S: Final = 86_400.0
 
@@ -72,6 +74,14 @@ async def find_aside(
             with suppress(NoSuchEntry):
                 return Aside(await tree.folder(mark.folder), entry, column)
     return None
+
+
+async def is_being_replaced(tree: Tree[Read], file: Entry) -> bool:
+    """Return whether a program has just set a file aside, and would not notice a change of it."""
+    renamed, now = file.renamed, tree.now()
+    if renamed is None or now - renamed.time > _REPLACING_S:
+        return False
+    return await find_aside(tree, file.folder, renamed.name, renamed.actor, now) is not None
 
 
 async def delete_old_marks(tree: Tree[Edit], now: float) -> float | None:

@@ -24,6 +24,7 @@ from penncloud.services.files.tree.cells import (
     put_entry,
 )
 from penncloud.services.files.tree.changes import UploadedFile, add_to_recent
+from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, Folder, Item, if_exists
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
 from penncloud.services.files.tree.temporary_names import (
@@ -55,7 +56,7 @@ async def find_successor(tree: Tree[Read], file: Entry) -> Entry | None:
     found = await tree.find(file.folder, name)
     if found is None or not found.is_own_file or found.id == file.id:
         return None
-    if found.author != tree.actor:
+    if found.author != tree.actor or await _has_document(tree, found):
         return None
     return found if tree.now() - (found.uploaded or 0) <= SAVING_S else None
 
@@ -143,6 +144,8 @@ async def move_content(
         sizes.append((target, -existing.size))
     else:
         return None
+    if await _has_document(tree, file):
+        return None
     operations += [
         TREE.if_version(tree_version),
         *await _end_file(tree, source, file),
@@ -154,6 +157,11 @@ async def move_content(
     ]
     result = await tree.mutate(operations)
     return msgspec.structs.replace(new, version=result.version)
+
+
+async def _has_document(tree: Tree[Read], file: Entry) -> bool:
+    """Such a file keeps its id, to which its comments and unwritten edits belong."""
+    return await tree.row.get(MARKS[file.id]) is not None
 
 
 async def _end_file(tree: Tree[Read], folder: Folder, file: Entry) -> list[SubOperation]:

@@ -179,6 +179,16 @@ class FileTests(DocumentCase):
         self.assertEqual((bob.status["name"], self.entry()), ("b.md", None))
         self.assertEqual(self.content(self.entry("b.md")), b"one\ntwo\nthree")
 
+    def test_document_follows_a_move_onto_another_file(self):
+        self.put(b"other", "b.md")
+        ann = self.editor("ann")
+        ann.type("three")
+        self.wait()
+        item = Item(self.folder.id, "a.md")
+        self.do(self.home.move([item], self.folder.id, "b.md", overwrite=True))
+        self.settle()
+        self.assertEqual((self.content(self.entry("b.md")), ann.ending), (b"one\ntwo\nthree", ""))
+
     def test_deleted_file_stays_deleted_and_returns_with_its_last_edits(self):
         ann = self.editor("ann")
         ann.type("three")

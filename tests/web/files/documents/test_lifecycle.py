@@ -241,6 +241,7 @@ class SavingProgramTests(LifecycleCase, HistoryCase):
 
     def test_file_is_set_aside(self):
         self.dav("MOVE a.md", "a.md~")
+        self.settle()
         self.dav(f"PUT a.md top\n{TEXT}")
         self.dav("DELETE a.md~")
         self.check_merged("xxx")
