@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.formats.addresses import Address, BadAddress, NamedAddress, parse_address
 from penncloud.services.mail.addresses.destinations import Author
 from penncloud.services.mail.delivery.forwarding import Origin
@@ -25,7 +26,8 @@ from penncloud.services.mail.queue.items import Item, Recipient
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.smtp.commands import Refusal
-from penncloud.smtp.forward_failures import Action, ForwardFailures
+from penncloud.smtp.explanations import FORWARD_INCOMPLETE, explanation, meaning
+from penncloud.smtp.forward_failures import MAIL_SYSTEM, Action, ForwardFailures
 
 # A notification contains at most this much of the original's header section.
 _ORIGINAL_BYTES = 32 * 1024
@@ -36,18 +38,20 @@ _AUTHOR_FIELDS = frozenset({"from", "to", "cc", "subject", "date", "message-id"}
 _UNKNOWN_FORWARDER = "undisclosed-recipient"
 
 _SUBJECTS: dict[Action, str] = {
-    "failed": "Undelivered mail returned to sender",
-    "delayed": "Delivery of your mail is delayed",
+    "failed": tr("Undelivered mail returned to sender"),
+    "delayed": tr("Delivery of your mail is delayed"),
 }
 _TEXTS: dict[Action, tuple[str, str]] = {
     "failed": (
-        "Your message could not be delivered to:",
-        "No further delivery attempts will be made.",
+        tr("Your message could not be delivered to:"),
+        tr("No further delivery attempts will be made."),
     ),
     "delayed": (
-        "Your message has not been delivered yet to:",
-        "You do not need to do anything. Delivery will be retried for several days, and you will be"
-        " notified if it fails.",
+        tr("Your message has not been delivered yet to:"),
+        tr(
+            "You do not need to do anything. Delivery will be retried for several days, and you "
+            "will be notified if it fails."
+        ),
     ),
 }
 
@@ -119,19 +123,24 @@ class StatusNotifier:
             original = select_fields(
                 await self._original_headers(item), _AUTHOR_FIELDS, excluded=False
             )
-            yield self._report(
-                item, recipients, action, original, self._environment.entropy(16).hex()
-            )
+            message_id = self._environment.entropy(16).hex()
+            with speaking(await self._local_delivery.addresses.locale_of(sender)):
+                report = self._report(item, recipients, action, original, message_id)
+            yield report
 
         await self._outbox.send_notice(sender, content(), _token(item, recipients, action))
 
     async def _notify_user(
         self, item: Item, recipients: Sequence[Recipient], action: Action
     ) -> None:
+        author, addresses = item.group or item.user, self._local_delivery.addresses
+        locale = await addresses.locale_of(Address(author, addresses.domain))
         writer = await self._local_delivery.bodies.open()
         message_id = writer.message_id
-        raw = self._report(item, recipients, action, await self._original_headers(item), message_id)
-        author = item.group or item.user
+        with speaking(locale):
+            raw = self._report(
+                item, recipients, action, await self._original_headers(item), message_id
+            )
         references = [mailbox_reference("inbox", author)]
         await writer.write(raw)
         await writer.finish(references)
@@ -174,10 +183,10 @@ class StatusNotifier:
         references = parse_headers(original)[0].message_ids("message-id", 1)
         return OutgoingMessage(
             sender=NamedAddress(
-                "Mail Delivery System", f"mailer-daemon@{self._local_delivery.domain}"
+                translate(MAIL_SYSTEM), f"mailer-daemon@{self._local_delivery.domain}"
             ),
             to=(NamedAddress("", item.sender),),
-            subject=_SUBJECTS[action],
+            subject=translate(_SUBJECTS[action]),
             text="",
             date=self._environment.now(),
             message_id=f"<{message_id}@{self._local_delivery.domain}>",
@@ -190,8 +199,7 @@ class StatusNotifier:
 def _forwarder(address: str, action: Action) -> Recipient:
     """Return what a sender learns of a forward: not its target, nor the next server or its reply."""
     code, status = (550, "5.4.0") if action == "failed" else (451, "4.4.0")
-    text = "This address forwards its mail, and the message has not reached every destination"
-    return Recipient(address, status, f"{code} {text}")
+    return Recipient(address, status, f"{code} {FORWARD_INCOMPLETE}")
 
 
 def _token(item: Item, recipients: Sequence[Recipient], action: Action) -> str:
@@ -214,14 +222,14 @@ def _compose(
 ) -> bytes:
     """Return a multipart/report of a text, a machine-readable status and the original's header section."""
     boundary = f"=_report_{message.message_id.strip('<>').partition('@')[0]}"
-    before, after = _TEXTS[action]
+    before, after = map(translate, _TEXTS[action])
     text = [before, ""]
     status = [f"Reporting-MTA: dns; {hostname}", f"Arrival-Date: {formatdate(item.created)}"]
     for recipient in recipients:
         host, reply = _one_line(recipient.remote), _one_line(recipient.reply)
         text += [
-            f"  <{recipient.address}>",
-            f"    {recipient.status} {host + ' said: ' if host else ''}{reply}",
+            f"  <{recipient.address}> {meaning(recipient.status)}".rstrip(),
+            f"    {recipient.status} {translate(explanation(host, reply))}",
             "",
         ]
         address_type = "rfc822" if recipient.address.isascii() else "utf-8"

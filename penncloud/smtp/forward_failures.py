@@ -15,6 +15,7 @@ from typing import Final, Literal
 from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import Listed, speaking, tr, translate
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.formats.addresses import Address, NamedAddress
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
@@ -27,17 +28,18 @@ from penncloud.services.mail.queue.items import Forward, Item, Recipient
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.settings.mail_settings import read_settings
 from penncloud.services.mail.storage.bodies import NoSuchMessage
+from penncloud.smtp.explanations import explanation
 
 Action = Literal["failed", "delayed"]
 
-_OUTCOMES: Final[dict[Action, str]] = {"failed": "has failed", "delayed": "is delayed"}
+MAIL_SYSTEM: Final = tr("Mail Delivery System")
 _MAX_REPLY_CHARS: Final = 600
 _MAX_BOUNCE_LINES: Final = 20
 _ACTION: Final = re.compile(rb"(?im)^action:[ \t]*(failed|delayed|delivered|relayed|expanded)\b")
 _CAUSE: Final = re.compile(
     rb"(?im)^(?:final-recipient|diagnostic-code|x-failed-recipients):.*(?:\n[ \t].*){0,5}"
 )
-_MAIL_SYSTEM: Final = re.compile(r"(?i)mailer-daemon|postmaster")
+_DAEMON: Final = re.compile(r"(?i)mailer-daemon|postmaster")
 _BOUNCE_SUBJECT: Final = re.compile(r"(?i)undeliver|returned mail|(mail )?delivery fail|failure")
 
 
@@ -55,7 +57,7 @@ class ForwardFailures:
         """Report the result of our own attempts to forward a message."""
         address = forward.via[-1]
         causes = [
-            f"{each.address}: {each.remote + ' said: ' if each.remote else ''}{each.reply}"
+            Listed.of((each.address, explanation(each.remote, each.reply)), ": ")
             for each in recipients
         ]
         with suppress(NoSuchMessage):
@@ -65,13 +67,24 @@ class ForwardFailures:
                 if action == "failed" and not forward.has_copy:
                     await self._keep(user, item, is_external=not forward.is_own)
                 ending = (
-                    "It was delivered to your mailbox here. Check the address in your mail settings."
+                    tr(
+                        "It was delivered to your mailbox here. Check the address in your mail settings."
+                    )
                     if action == "failed"
-                    else "The attempts go on for several days. If all fail, it is in your mailbox here."
+                    else tr(
+                        "The attempts go on for several days. If all fail, it is in your mailbox here."
+                    )
                 )
-                text = f"The message is “{summary.subject}” from {summary.sender}. {ending}"
+                which = tr(
+                    "The message is “{subject}” from {sender}.",
+                    subject=summary.subject,
+                    sender=summary.sender,
+                )
+                text = Listed.of((which, ending), " ")
                 token = _token(action, item.id, *sorted(each.address for each in recipients))
-                await self._add(user, token, self._notice(user, address, action, causes, text))
+                await self._add(
+                    user, token, await self._notice(user, address, action, causes, text)
+                )
                 return
         await self._report_daily(address, item.domain, action, causes)
 
@@ -89,7 +102,7 @@ class ForwardFailures:
         elif has_failed:
             lines = _CAUSE.findall(head)[:_MAX_BOUNCE_LINES]
             causes = [" ".join(each.decode(errors="replace").split()) for each in lines]
-            causes.append(f"Reported by {bounce.summary.sender}")
+            causes.append(tr("Reported by {sender}", sender=bounce.summary.sender))
             await self._report_daily(address, "", "failed", causes)
         if has_failed and user:
             return not (await read_settings(self._delivery.mailbox(user))).forwarding.keep_copy
@@ -100,13 +113,14 @@ class ForwardFailures:
     ) -> None:
         """Tell the postmaster, or a user without space, of the causes but not of the message."""
         token = _token(action, address, domain, str(day_of(self._environment.now())))
-        text = "Further messages that meet the same problem today are not reported."
+        text = tr("Further messages that meet the same problem today are not reported.")
         if user := await self._user_at(address):
-            text = f"Your mailbox here could not take the message, and may be full. {text}"
-            await self._add(user, token, self._notice(user, address, action, causes, text))
+            full = tr("Your mailbox here could not take the message, and may be full.")
+            text = Listed.of((full, text), " ")
+            await self._add(user, token, await self._notice(user, address, action, causes, text))
         else:
             postmaster = Address("postmaster", self._delivery.domain)
-            notice = self._notice(postmaster.local, address, action, causes, text)
+            notice = await self._notice(postmaster.local, address, action, causes, text)
             await self._outbox.send_notice(postmaster, notice, token)
 
     async def _user_at(self, address: str) -> str:
@@ -153,14 +167,20 @@ class ForwardFailures:
         summary: Summary = await self._environment.run_in_thread(summarize, head, body.size)
         return summary
 
-    def _notice(
+    async def _notice(
         self, to: str, address: str, action: Action, causes: Sequence[str], text: str
     ) -> AsyncIterator[bytes]:
         domain = self._delivery.domain
-        subject = f"Forwarding of mail for {address} {_OUTCOMES[action]}"
-        lines = "".join(f"  {clean_text(each[:_MAX_REPLY_CHARS])}\n" for each in causes)
+        with speaking(await self._delivery.addresses.locale_of(Address(to, domain))):
+            subject = translate(
+                tr("Forwarding of mail for {address} has failed", address=address)
+                if action == "failed"
+                else tr("Forwarding of mail for {address} is delayed", address=address)
+            )
+            lines = "".join(f"  {clean_text(translate(x)[:_MAX_REPLY_CHARS])}\n" for x in causes)
+            sender, text = translate(MAIL_SYSTEM), translate(text)
         message = OutgoingMessage(
-            sender=NamedAddress("Mail Delivery System", f"mailer-daemon@{domain}"),
+            sender=NamedAddress(sender, f"mailer-daemon@{domain}"),
             to=(NamedAddress("", f"{to}@{domain}"),),
             subject=subject,
             text=f"{subject}:\n\n{lines}\n{text}\n",
@@ -175,7 +195,7 @@ def _reports_failure(head: bytes, summary: Summary) -> bool:
     """Tell bounces from warnings and automatic replies. Not all servers use the format of RFC 3464."""
     if actions := {each.lower() for each in _ACTION.findall(head)}:
         return b"failed" in actions
-    return bool(_MAIL_SYSTEM.search(summary.sender) or _BOUNCE_SUBJECT.match(summary.subject))
+    return bool(_DAEMON.search(summary.sender) or _BOUNCE_SUBJECT.match(summary.subject))
 
 
 def _token(*parts: str) -> str:

@@ -30,7 +30,7 @@ from penncloud.services.mail.addresses.destinations import (
 from penncloud.services.mail.authentication.srs import is_rewritten
 from penncloud.services.mail.delivery.forwarding import Origin
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
-from penncloud.services.mail.junk.judging import FORGED_SENDER
+from penncloud.services.mail.junk.reasons import FORGED_SENDER, RSPAMD, SEVERAL_SENDERS
 from penncloud.services.mail.mailbox.additions import Evidence, NewEntry
 from penncloud.services.mail.mailbox.folders import INBOX, JUNK
 from penncloud.services.mail.mailbox.references import mailbox_reference
@@ -402,10 +402,10 @@ def _examine(head: bytes, size: int) -> tuple[Structure, Summary]:
 def _why_junk(verdict: SenderVerdict) -> str:
     """Return why a message is junk for all its recipients."""
     if not verdict.is_junk:
-        return "The spam filter rspamd regards it as junk."
+        return RSPAMD
     if verdict.fails_dmarc:
         return FORGED_SENDER
-    return "It names several senders, which cannot be verified."
+    return SEVERAL_SENDERS
 
 
 class ConfirmedDeliveries:

@@ -3,6 +3,7 @@
 // The first import restores the fields, before the editor reads them.
 import { mailUrl } from "./mail-place.js";
 import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
+import { isComposing, tr } from "./i18n.js";
 import { pickFiles } from "./files/picker.js";
 import { RequestFailed, csrf, repeating, sendWatched } from "./http.js";
 import { connectText, focusText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
@@ -73,7 +74,7 @@ function post(path, data) {
       if (request.status === 200) {
         resolve(answer);
       } else {
-        reject(new RequestFailed(request.status, answer.error ?? "The server cannot be reached."));
+        reject(new RequestFailed(request.status, answer.error ?? tr("The server cannot be reached.")));
       }
     };
     sendWatched(request, data);
@@ -105,18 +106,18 @@ function schedule(delayMs) {
 }
 
 async function autosave() {
-  status.textContent = "Saving…";
+  status.textContent = tr("Saving…");
   try {
     await save();
     retryMs = DELAY_MS;
-    status.textContent = isStored ? "Draft saved" : "";
+    status.textContent = isStored ? tr("Draft saved") : "";
   } catch (error) {
     if (error.retryable) {
-      status.textContent = "Not saved yet. Trying again…";
+      status.textContent = tr("Not saved yet. Trying again…");
       schedule(retryMs);
       retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
     } else {
-      status.textContent = "Draft not saved";
+      status.textContent = tr("Draft not saved");
       show(error.message);
     }
   }
@@ -229,7 +230,7 @@ function addItem({ name, size }) {
   item.dataset.size = size;
   item.querySelector("bdi").textContent = name;
   item.querySelector("span").textContent = sizeText(size);
-  item.querySelector("button").setAttribute("aria-label", `Remove ${name}`);
+  item.querySelector("button").setAttribute("aria-label", tr("Remove {name}", { name }));
   list.append(item);
   return item;
 }
@@ -260,7 +261,7 @@ const attachedBytes = () => [...list.children].reduce((sum, item) => sum + Numbe
 function sizeProblem() {
   const size = attachedBytes();
   const limit = Number(form.dataset.maxBytes);
-  return size > limit ? `Attachments can have up to ${sizeText(limit)} in total. These have ${sizeText(size)}.` : "";
+  return size > limit ? tr("Attachments can have up to {limit} in total. These have {size}.", { limit: sizeText(limit), size: sizeText(size) }) : "";
 }
 
 list.addEventListener("click", (event) => {
@@ -338,6 +339,9 @@ unlockButton?.addEventListener("click", (event) => {
 
 // Enter in a field does not send an unfinished message, but Ctrl+Enter sends it.
 form.addEventListener("keydown", (event) => {
+  if (isComposing(event)) {
+    return;
+  }
   if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
     event.preventDefault();
     form.requestSubmit(send);
@@ -393,7 +397,7 @@ form.addEventListener("submit", async (event) => {
     if (wrong) {
       wrong.querySelector("input").focus();
     } else {
-      show(error.status ? error.message : "The server cannot be reached. Try again: the message will not be sent twice.");
+      show(error.status ? error.message : tr("The server cannot be reached. Try again: the message will not be sent twice."));
     }
     tellPage("compose-failed");
     if (firstChange) {

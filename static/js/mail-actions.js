@@ -1,6 +1,7 @@
 // The forms within a message: saving attachments, unsubscribing, and changing a scheduled message.
 
 import { postForm } from "./http.js";
+import { tr } from "./i18n.js";
 import { showNotice } from "./notice.js";
 
 const fieldsOf = (form, button) => new URLSearchParams(new FormData(form, button));
@@ -8,13 +9,13 @@ const fieldsOf = (form, button) => new URLSearchParams(new FormData(form, button
 async function save(form, button) {
   const fields = fieldsOf(form, button);
   const { pickFolder } = await import("./files/picker.js");
-  const folder = await pickFolder({ title: "Save to Files", action: "Save here" });
+  const folder = await pickFolder({ title: tr("Save to Files"), action: tr("Save here") });
   if (folder) {
     fields.set("folder", folder.id);
-    showNotice(`Saving to “${folder.name}”…`);
+    showNotice(tr("Saving to “{folder}”…", { folder: folder.name }));
     await postForm(form.action, fields);
-    showNotice(`Saved to “${folder.name}”.`);
-    const link = Object.assign(document.createElement("a"), { href: folder.url, textContent: "Open folder" });
+    showNotice(tr("Saved to “{folder}”.", { folder: folder.name }));
+    const link = Object.assign(document.createElement("a"), { href: folder.url, textContent: tr("Open folder") });
     document.querySelector("[data-notice] > span").after(link);
   }
 }
@@ -30,7 +31,7 @@ async function unsubscribe(form, button) {
     status.focus();
     button.remove();
   } catch (error) {
-    status.textContent = `That did not work. ${error.message}`;
+    status.textContent = tr("That did not work. {reason}", { reason: error.message });
     button.ariaBusy = null;
     form.querySelectorAll(".unscripted").forEach((link) => link.classList.remove("unscripted"));
   }
@@ -50,7 +51,7 @@ document.addEventListener("submit", (event) => {
   if (name) {
     event.preventDefault();
     if (!submitter.ariaBusy) {
-      handlers[name](form, submitter).catch((error) => showNotice(`That did not work. ${error.message}`));
+      handlers[name](form, submitter).catch((error) => showNotice(tr("That did not work. {reason}", { reason: error.message })));
     }
   }
 }, { capture: true });

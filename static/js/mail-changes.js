@@ -2,6 +2,7 @@
 // Without scripts, the same forms load the list again.
 
 import { requestOnce } from "./http.js";
+import { tr, trc, trn } from "./i18n.js";
 import { choiceOfOpenMessage, choiceOfRows, currentChoice, inTurn } from "./mail-choice.js";
 import {
   currentRow, focusRow, focusedRow, folderLink, holdList, isListBusy, listUrl, pathOf, rows, selectedRows, setListBusy, successorOf,
@@ -196,15 +197,29 @@ function nameOf(target) {
     return folderLink(target === "inbox" ? mailUrl : `${mailUrl}/${target}`)?.querySelector("span").textContent ?? target;
   }
   const option = document.querySelector(`[name="other"] option[value="${CSS.escape(target)}"]`);
-  return `${option?.textContent ?? "Inbox"} of ${target.split("/")[0]}`;
+  return tr("{folder} of {owner}", { folder: option?.textContent ?? trc("mail folder", "Inbox"), owner: target.split("/")[0] });
 }
 
 /** Return the notice of a change, in the words of changed.html. */
 function describe({ action, target }, { paths, rows: changed, conversations }) {
-  const noun = conversations !== undefined && changed.some((row) => row.querySelector(".counted")) ? "conversation" : "message";
-  const messages = `${paths.length} ${noun}${paths.length === 1 ? "" : "s"}`;
-  const texts = { delete: `${messages} deleted.`, read: `${messages} marked as read.`, unread: `${messages} marked as unread.`, starred: `${messages} starred.` };
-  return action === "move" ? `${messages} moved to ${nameOf(target)}.` : texts[action];
+  const count = paths.length;
+  const folder = action === "move" && nameOf(target);
+  if (conversations !== undefined && changed.some((row) => row.querySelector(".counted"))) {
+    return {
+      move: trn("{count} conversation moved to {folder}.", "{count} conversations moved to {folder}.", count, { folder }),
+      delete: trn("{count} conversation deleted.", "{count} conversations deleted.", count),
+      read: trn("{count} conversation marked as read.", "{count} conversations marked as read.", count),
+      unread: trn("{count} conversation marked as unread.", "{count} conversations marked as unread.", count),
+      starred: trn("{count} conversation starred.", "{count} conversations starred.", count),
+    }[action];
+  }
+  return {
+    move: trn("{count} message moved to {folder}.", "{count} messages moved to {folder}.", count, { folder }),
+    delete: trn("{count} message deleted.", "{count} messages deleted.", count),
+    read: trn("{count} message marked as read.", "{count} messages marked as read.", count),
+    unread: trn("{count} message marked as unread.", "{count} messages marked as unread.", count),
+    starred: trn("{count} message starred.", "{count} messages starred.", count),
+  }[action];
 }
 
 const effectOf = ({ action }, choice) => (action === "move" || action === "delete" ? removalOf(choice) : markingOf(choice, action));
@@ -235,7 +250,7 @@ export function changeMessages(action, choice) {
     if (result.areGone) {
       showNotice(result.text);
     } else if (action.action === "move" && !total) {
-      throw new Error("These messages cannot be moved to that folder.");
+      throw new Error(tr("These messages cannot be moved to that folder."));
     } else if (Math.min(total, threads?.length ?? total) < choice.paths.length && notices.firstElementChild?.textContent === text) {
       // Only some were changed. "Undo" stays.
       notices.firstElementChild.textContent = result.text;

@@ -1,5 +1,6 @@
 // Messages can be dragged from the list to a folder. If the dragged message is selected, all selected ones are moved.
 
+import { trn } from "./i18n.js";
 import { changeMessages, choiceOfSelection } from "./mail-changes.js";
 import { choiceOfRows } from "./mail-choice.js";
 import { checkboxOf, selectedRows } from "./mail-list.js";
@@ -29,10 +30,11 @@ document.addEventListener("dragstart", (event) => {
   }
   dragged = row;
   const count = checkboxOf(row).checked ? selectedRows().length : 1;
-  const noun = row.dataset.thread ? "conversation" : "message";
-  label.textContent = count === 1 ? `Move ${noun}` : `Move ${count} ${noun}s`;
+  label.textContent = row.dataset.thread
+    ? trn("Move conversation", "Move {count} conversations", count)
+    : trn("Move message", "Move {count} messages", count);
   event.dataTransfer.effectAllowed = "all";
-  event.dataTransfer.setDragImage(label, -12, -12);
+  event.dataTransfer.setDragImage(label, document.dir === "rtl" ? label.offsetWidth + 12 : -12, -12);
 });
 
 document.addEventListener("dragend", () => {

@@ -1,6 +1,7 @@
 // Snoozing messages, and sending one later. Both ask for the time in one dialog.
 
 import { postJson } from "./http.js";
+import { tr, trn } from "./i18n.js";
 import { mailUrl } from "./mail-place.js";
 import { showNotice } from "./notice.js";
 
@@ -38,14 +39,14 @@ const changes = document.querySelector("#mail-list, #reading") && await import("
 async function snooze() {
   const button = document.querySelector("[data-snooze]");
   if (button && changes.isEverythingChosen()) {
-    showNotice("Only one page of messages can be snoozed at a time. Nothing was snoozed.");
+    showNotice(tr("Only one page of messages can be snoozed at a time. Nothing was snoozed."));
     return;
   }
   const time = button && changes.hasChoice() && await chooseTime(button.dataset.snooze);
   if (time) {
     const isAgain = "again" in button.dataset;
     changes.removeChosen({
-      text: (count) => (count === 1 ? "1 message snoozed." : `${count} messages snoozed.`),
+      text: (count) => trn("{count} message snoozed.", "{count} messages snoozed.", count),
       send: (chosen) => postJson(`${mailUrl}/snooze`, { ...chosen, ...time }, { isRepeatable: true }),
       undo: isAgain ? undefined : ({ undo }) => changes.run(undo),
     });
@@ -61,5 +62,5 @@ document.addEventListener("click", ({ target }) => {
 });
 
 if (changes) {
-  (await import("./mail-shortcuts.js")).addShortcut("b", "Snooze", snooze);
+  (await import("./mail-shortcuts.js")).addShortcut("b", tr("Snooze"), snooze);
 }

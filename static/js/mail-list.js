@@ -1,6 +1,7 @@
 // The list of messages. It is loaded again when the mailbox changes, and keeps selection, focus and position.
 // After each change of its rows, the document gets the event "mail-list".
 
+import { tr } from "./i18n.js";
 import { leaveTo } from "./leaving.js";
 import { mailUrl } from "./mail-place.js";
 import { loadPage } from "./navigation.js";
@@ -105,7 +106,7 @@ export function chooseList(url, page = null) {
   if (url !== list.url) {
     keepList();
     const link = folderLink(url.split("?")[0]);
-    const name = link?.querySelector("span").textContent ?? "Search mail";
+    const name = link?.querySelector("span").textContent ?? tr("Search mail");
     list = kept.get(url) ?? { url, title: `${name} · PennCloud`, cursor: "" };
     kept.delete(url);
     folders.querySelector("[aria-current]")?.removeAttribute("aria-current");

@@ -2,6 +2,7 @@
 // A frame stays in the page while the user reads other messages, and comes back after a reload.
 
 import { request } from "./http.js";
+import { isComposing, tr } from "./i18n.js";
 import { leaveTo } from "./leaving.js";
 import { currentRow, focusRow, refresh } from "./mail-list.js";
 import { fitFrames } from "./message-frame.js";
@@ -52,9 +53,12 @@ function create(url, source = url) {
   frame.src = address;
   area.addEventListener("input", () => { reply.isChanged = true; });
   area.addEventListener("keydown", (event) => {
+    if (isComposing(event)) {
+      return;
+    }
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
       area.readOnly = area.value !== ""; // It is sent as soon as the form is there.
-    } else if (event.key === "Escape" && !event.isComposing) {
+    } else if (event.key === "Escape") {
       leave();
     }
   });
@@ -87,14 +91,14 @@ function create(url, source = url) {
       }
     },
     "compose-left": leave,
-    "compose-failed": () => box.hidden && showNotice("Your answer was not sent. It is in the folder Drafts."),
+    "compose-failed": () => box.hidden && showNotice(tr("Your answer was not sent. It is in the folder Drafts.")),
     "compose-done": ({ detail }) => finish(reply, detail),
     load: () => {
       if (!frame.contentDocument?.getElementById("compose")) {
         store(reply.path);
         reply.url = "";
         area.readOnly = false;
-        showNotice("The form cannot be loaded. The message may have been moved, or the server cannot be reached.");
+        showNotice(tr("The form cannot be loaded. The message may have been moved, or the server cannot be reached."));
         if (!area.value) {
           remove(reply);
         }
@@ -119,7 +123,7 @@ export function openReply(url) {
       store(reply.path);
       reply.path = "";
       if (reply.isChanged && reply.form) {
-        showNotice("Your earlier answer is in the folder Drafts.");
+        showNotice(tr("Your earlier answer is in the folder Drafts."));
       } else {
         remove(reply);
       }
@@ -195,7 +199,7 @@ async function takeBack(action, body, path) {
       leaveTo(response.url);
     }
   } catch (error) {
-    showNotice(`That did not work. ${error.message}`);
+    showNotice(tr("That did not work. {reason}", { reason: error.message }));
   }
 }
 

@@ -1,5 +1,6 @@
 // The checkboxes of the list, and the selection of more messages than it shows.
 
+import { tr, trn } from "./i18n.js";
 import { checkboxOf, keyOf, listUrl, rows, selectedRows } from "./mail-list.js";
 
 let everything = null; // all messages of the folder or search, as the server expects them
@@ -25,7 +26,10 @@ function showSelection() {
   all.checked = count > 0 && count === rows().length;
   all.indeterminate = count > 0 && !all.checked;
   const label = all.nextElementSibling;
-  label.textContent = count || "Select all";
+  label.textContent = count || tr("Select all");
+  // Phones have no room for the words around the number, so the stylesheet adds them.
+  const text = trn("{count} selected", "{count} selected", count, { count: "\n" });
+  [label.dataset.before, label.dataset.after = ""] = text.split("\n");
   label.toggleAttribute("data-count", count > 0);
   const offer = document.getElementById("select-everything");
   if (offer) {

@@ -114,8 +114,11 @@ function editLink() {
   linkDialog.showModal();
 }
 
+/** Input methods write wide signs. In the path of an address, they can be meant. */
+const withNarrowSigns = (address) => address.replace(/^(?:\w+[:：]\/\/)?[^/?#]*/, (start) => start.normalize("NFKC").replaceAll("。", "."));
+
 linkDialog.addEventListener("close", () => {
-  const url = linkDialog.querySelector("input").value.trim();
+  const url = withNarrowSigns(linkDialog.querySelector("input").value.trim());
   if (linkDialog.returnValue === "set" && url) {
     editor.setLink(url);
   } else if (linkDialog.returnValue) {
@@ -152,7 +155,8 @@ function setTabStop(tool) {
 setTabStop(tools[1]);
 toolbar.addEventListener("focusin", ({ target }) => setTabStop(target));
 toolbar.addEventListener("keydown", (event) => {
-  const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key];
+  const right = document.dir === "rtl" ? -1 : 1;
+  const step = { ArrowRight: right, ArrowLeft: -right }[event.key];
   if (step) {
     event.preventDefault();
     tools[(tools.indexOf(document.activeElement) + step + tools.length) % tools.length].focus();

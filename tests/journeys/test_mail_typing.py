@@ -15,6 +15,8 @@ _PASTE = """(input, text) => {
   input.focus();
   input.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
 }"""
+_TAKES_ENTER = """(input, state) => !input.dispatchEvent(
+  new KeyboardEvent("keydown", { key: "Enter", bubbles: true, cancelable: true, ...state }))"""
 # Whether the text of a paragraph is nearer to its right edge.
 _IS_AT_THE_RIGHT = """(block) => {
   const range = document.createRange();
@@ -44,6 +46,20 @@ class TypingJourney(MailCase):
         to.blur()
         expect(page.get_by_text("one recipient or two?")).to_be_visible()
         self.check_page(rosalind)
+
+    def test_enter_and_wide_signs_of_an_input_method(self):
+        meiling = self.new_user("meiling")
+        page = meiling.page
+        page.goto(self.origin(meiling) + "/mail/compose")
+        expect(page.locator("#attach")).to_be_visible()
+        subject = page.get_by_label("Subject")
+        for state in ({"isComposing": True}, {"keyCode": 229}):
+            self.assertFalse(subject.evaluate(_TAKES_ENTER, state))
+        self.assertTrue(subject.evaluate(_TAKES_ENTER, {}))
+        page.get_by_role("button", name="Link", exact=True).click()
+        page.get_by_label("Web or mail address").fill("kim\uff20example。org")
+        page.keyboard.press("Enter")
+        expect(page.locator("#editor a")).to_have_attribute("href", "mailto:kim@example.org")
 
     def test_last_words_survive_a_reload_and_closing_the_tab(self):
         severin = self.new_user("severin")

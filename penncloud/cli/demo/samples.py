@@ -26,7 +26,7 @@ from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.profiles import ProfileChange
-from penncloud.services.mail.junk.judging import FORGED_SENDER
+from penncloud.services.mail.junk.reasons import FORGED_SENDER
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.references import mailbox_reference
@@ -226,7 +226,7 @@ async def _add_junk(cloud: Cloud) -> None:
         message_id="<1@bank.example>",
     )
     async with mailbox.storing(compose(message, "boundary")) as stored:
-        entry = evolve(stored, return_path="bulk@mailer.example", junk_reason=FORGED_SENDER)
+        entry = evolve(stored, return_path="bulk@mailer.example", junk_reason=str(FORGED_SENDER))
         await mailbox.additions.add(JUNK, entry)
 
 

@@ -12,6 +12,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.mail.addresses.aliases import Alias, Aliases, BadAlias
@@ -37,7 +38,7 @@ class MailAlias(msgspec.Struct, frozen=True):
 
 class NotQueued(NotChanged):
     def __init__(self) -> None:
-        super().__init__("the message is not in the queue")
+        super().__init__(tr("the message is not in the queue"))
 
 
 @frozen
@@ -67,7 +68,7 @@ class MailAdministration:
         Raises BadAlias, UpgradePending.
         """
         if is_new and address in map(str, await self._aliases.all()):
-            raise BadAlias(f"there is already an alias {address}")
+            raise BadAlias(tr("there is already an alias {address}", address=address))
         if any("@" in each for each in targets):
             await self._migrations.require_upgrade("the outside addresses")
         await self._aliases.put(address, targets, domains)

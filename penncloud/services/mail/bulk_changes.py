@@ -19,6 +19,7 @@ from typing import Annotated, Final, Literal, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit
@@ -149,7 +150,7 @@ class BulkChanges:
         )
         used = {change.folder, *(folder_id for folder_id, _ in change.messages)}
         if not used - {""} <= folders.keys() or (change.target and target.id not in others):
-            raise NoSuchFolder("this folder does not exist")
+            raise NoSuchFolder(tr("this folder does not exist"))
         if change.conversations is not None and change.action not in MARKS_OF_ONE:
             change = await self._with_threads(change)
         return replace(

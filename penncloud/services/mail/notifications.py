@@ -13,6 +13,7 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import Listed, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import (
     Current,
@@ -31,8 +32,8 @@ from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.sharing.shared_mailboxes import ListedMailbox, SharedMailboxes
 
-OWN_MAIL: Final = Kind("mail", "New mail", is_mailed=False)
-SHARED_MAIL: Final = Kind("shared_mail", "New mail in shared mailboxes", is_mailed=False)
+OWN_MAIL: Final = Kind("mail", tr("New mail"), is_mailed=False)
+SHARED_MAIL: Final = Kind("shared_mail", tr("New mail in shared mailboxes"), is_mailed=False)
 # The newest messages of an inbox, of which the unread ones are notifications.
 MAX_NEW_MAILS: Final = 25
 _KEPT_BYTES: Final = 4 * 1024 * 1024
@@ -109,12 +110,12 @@ class MailNotifications(Source):
         """Only a colleague has a `name`. Another server can claim the address of one."""
         senders = parse_address_list(entry.sender, 1)
         if not senders:
-            return Person("", entry.sender or "(unknown sender)")
+            return Person("", entry.sender or tr("(unknown sender)"))
         user, _, domain = senders[0].address.lower().rpartition("@")
         if domain not in self._common.cluster.domains:
             return Person("", senders[0].name or senders[0].address)
         if entry.is_external:
-            return Person("", f"Unverified sender: {senders[0].address}")
+            return Person("", tr("Unverified sender: {sender}", sender=senders[0].address))
         return Person(user, senders[0].name)
 
 
@@ -126,13 +127,19 @@ def _notification(
     notification = Notification(
         f"mail/{owner}/{message.uid}",
         _kind(listed).name,
-        f"{sender} to {owner}" if is_shared else sender,
-        " · ".join(filter(None, (entry.subject or "(no subject)", entry.snippet))),
+        tr("{sender} to {recipients}", sender=sender, recipients=owner) if is_shared else sender,
+        _text(entry),
         f"{place}/{INBOX}/{message.uid}",
         actor,
         entry.date,
     )
     return shortened(notification)
+
+
+def _text(entry: Entry) -> str:
+    if entry.subject:
+        return " · ".join(filter(None, (entry.subject, entry.snippet)))
+    return Listed.of(filter(None, (tr("(no subject)"), entry.snippet)), " · ")
 
 
 def _kind(listed: ListedMailbox) -> Kind:

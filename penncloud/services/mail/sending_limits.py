@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, trn
 from penncloud.services.base.idempotency import DAY_AND_ID, IdempotencyMarks, day_of
 from penncloud.services.base.records import MARK, json_of
 from penncloud.services.base.rights import Edit
@@ -31,8 +32,14 @@ class TooManyToday(TooManyRecipients):
 
     def __init__(self, at_most: int, left: int) -> None:
         super().__init__(
-            f"you can send mail to at most {at_most} recipients a day; today you have {max(0, left)} left."
-            " Try again tomorrow"
+            trn(
+                "you can send mail to at most {count} recipients a day; today you have {left} left."
+                " Try again tomorrow",
+                "you can send mail to at most {count} recipients a day; today you have {left} left."
+                " Try again tomorrow",
+                at_most,
+                left=Number(max(0, left)),
+            )
         )
 
 

@@ -13,6 +13,7 @@ from twisted.internet.defer import Deferred, TimeoutError
 
 from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.outside_http import AddressRefused, RequestFailed
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.throttle import Limit
@@ -100,7 +101,7 @@ class Unsubscribing:
         headers, body_start = parse_headers(raw)
         offer = offer_of(message, headers)
         if offer is None or not offer.is_one_click:
-            raise CannotUnsubscribe("this sender does not offer to unsubscribe with one click")
+            raise CannotUnsubscribe(tr("this sender does not offer to unsubscribe with one click"))
         await self._common.throttle.check(_REQUESTS, user)
         await self._common.throttle.add(_REQUESTS, user)
         arrived = message.entry.first_date or message.entry.date
@@ -108,24 +109,24 @@ class Unsubscribing:
         try:
             await asking.addTimeout(_TIMEOUT_S, self._common.environment.reactor)
         except TimeoutError as error:
-            raise CannotUnsubscribe("the server of the list does not answer") from error
+            raise CannotUnsubscribe(tr("the server of the list does not answer")) from error
         except AddressRefused as error:
-            raise CannotUnsubscribe("the sender has not named a public server") from error
+            raise CannotUnsubscribe(tr("the sender has not named a public server")) from error
         except (RequestFailed, LookupFailed) as error:
-            raise CannotUnsubscribe(str(error)) from error
+            raise CannotUnsubscribe(message_of(error)) from error
         mark = frozenset({UNSUBSCRIBED})
         await mailbox.editor.change_flags(message.folder, [message.uid], mark.union)
 
     async def _ask(self, link: str, raw: bytes, body_start: int, arrived: float) -> None:
         if not await self._is_signed(raw, body_start, arrived):
-            raise CannotUnsubscribe("the address for unsubscribing has no valid signature")
+            raise CannotUnsubscribe(tr("the address for unsubscribing has no valid signature"))
         # No private network is allowed, and the client sends no cookies and follows no redirect (3.1).
         http = self._common.outside.http((), "")
         form = {"content-type": "application/x-www-form-urlencoded"}
         answer = await http.request(link, form, _ONE_CLICK)
         if not 200 <= answer.status < 300:
             raise CannotUnsubscribe(
-                f"the server of the list has answered with status {answer.status}"
+                tr("the server of the list has answered with status {status}", status=answer.status)
             )
 
     async def _is_signed(self, raw: bytes, body_start: int, arrived: float) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
@@ -44,7 +45,7 @@ __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipien
 
 
 def mount(app: Application, context: WebContext) -> None:
-    context.navigation.add("Mail", "/mail", icon="mail")
+    context.navigation.add(tr("Mail"), "/mail", icon="mail")
     context.events.add("mail", RowHint(lambda session: MAILBOX_ROWS.row(session.name)))
     context.events.add("mailbox", MailboxTopic(context.cloud))
     add_filters(context)

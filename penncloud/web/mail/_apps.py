@@ -15,6 +15,7 @@ from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.mail.authentication.wanted_records import SERVICE_PORTS
 from penncloud.web.core.application import Application
@@ -62,7 +63,7 @@ def mount(app: Application, context: WebContext) -> None:
 
     def xml(request: WebRequest, template: str, **values: object) -> bytes:
         if not servers:
-            raise WebError(404, "This cloud has no servers for mail apps.")
+            raise WebError(404, tr("This cloud has no servers for mail apps."))
         request.setHeader(b"content-type", b"text/xml; charset=utf-8")
         values |= {"servers": servers, "domain": context.cluster.domain}
         values["other_domains"] = context.cluster.other_domains
@@ -85,7 +86,7 @@ def mount(app: Application, context: WebContext) -> None:
         try:
             address = parse_address(found[1].decode() if found else "")
         except (BadAddress, UnicodeDecodeError) as error:
-            raise WebError(400, "The request contains no mail address.") from error
+            raise WebError(400, tr("The request contains no mail address.")) from error
         if _OUTLOOK not in request.data:
-            raise WebError(404, "Only settings for IMAP and SMTP are available.")
+            raise WebError(404, tr("Only settings for IMAP and SMTP are available."))
         return xml(request, "mail/autodiscover.xml", address=str(address))

@@ -6,7 +6,7 @@ import re
 from collections.abc import AsyncGenerator
 from urllib.parse import quote
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr, translate
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.contents import Item
@@ -18,7 +18,6 @@ from penncloud.web.core.security import download_type
 from penncloud.web.files import ViewedContent, icon, viewer_page
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, preview_type
 from penncloud.web.mail._places import place_of
-from penncloud.platform.i18n import tr
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
 _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-inline'"
@@ -68,7 +67,7 @@ class AttachmentPages(MessagePages):
             "name": name,
             "icon": icon(name, is_folder=False),
             "size": len(content),
-            "size_text": size_text(len(content)),
+            "size_text": translate(Size(len(content))),
             "url": url,
             "view": f"{url}?view=1",
             "picture": f"{url}?picture=1",

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.mail.bulk_changes import (
@@ -23,6 +24,7 @@ from penncloud.services.mail.bulk_changes import (
 )
 from penncloud.services.mail.conversations.members import with_threads
 from penncloud.services.mail.mailbox.cells import FLAGGED, MAX_UID, UNDO
+from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox.marks import marked
 from penncloud.services.mail.sharing.exchange import MailFolder
@@ -32,7 +34,6 @@ from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import Place, place_of
-from penncloud.web.mail._template_filters import folder_name
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50
@@ -47,7 +48,7 @@ class ChangePages(MailPages):
         form = request.form()
         target = form.text("to", "") or form.text("other", "")
         if target in ("", folder_id):
-            raise WebError(400, "Messages cannot be moved to this folder.")
+            raise WebError(400, tr("Messages cannot be moved to this folder."))
         other, target_id = await self._target(request, target)
         source = MailFolder(self._editable(request), folder_id)
         chosen, is_undo = selected(request), bool(form.text("undo", ""))
@@ -61,7 +62,7 @@ class ChangePages(MailPages):
                 adapts_flags=True,
             )
         except NoSuchFolder as error:
-            raise WebError(404, "There is no such folder.") from error
+            raise WebError(404, tr("There is no such folder.")) from error
         if is_undo:
             return see_other(request, other.folder_path(target_id))
         new_uids = "-".join(str(new) for old, new in moved.items() if old in chosen)
@@ -76,7 +77,7 @@ class ChangePages(MailPages):
         if not owner:
             return place_of(request), folder_id
         if owner == place_of(request).owner:
-            raise WebError(400, "Messages cannot be moved to this folder.")
+            raise WebError(400, tr("Messages cannot be moved to this folder."))
         access = await self._cloud.mail.shared.open(owner, request.login.name)
         access.require(Edit)
         return Place(access), folder_id
@@ -113,7 +114,7 @@ class ChangePages(MailPages):
         form = request.form()
         flag, is_set = MARKS.get(form.text("as", ""), ("", False))
         if not flag:
-            raise WebError(400, "Messages cannot be marked like this.")
+            raise WebError(400, tr("Messages cannot be marked like this."))
         uids = selected(request)
         if form.text("as") not in MARKS_OF_ONE:
             uids = await self._with_threads(request, folder_id, uids)
@@ -127,9 +128,9 @@ class ChangePages(MailPages):
         change = request.json(BulkChange)
         is_move = change.action == "move"
         if is_move != bool(change.target) or (is_move and change.target == change.folder):
-            raise WebError(400, "Messages cannot be moved to this folder.")
+            raise WebError(400, tr("Messages cannot be moved to this folder."))
         if not (change.id or change.messages or change.folder or change.query):
-            raise WebError(400, "No messages are selected.")
+            raise WebError(400, tr("No messages are selected."))
         mailbox = self._editable(request)
         other, target_id = await self._target(request, change.target)
         is_other = other.owner != mailbox.name
@@ -147,21 +148,21 @@ class ChangePages(MailPages):
             if change.messages or not is_new:
                 change = await changes.run(change, _SECONDS)
         except NoSuchFolder as error:
-            raise WebError(404, "There is no such folder.") from error
+            raise WebError(404, tr("There is no such folder.")) from error
         except BadQuery as error:
-            raise WebError(400, str(error)) from error
+            raise WebError(400, message_of(error)) from error
         undo = replace(
             change, is_undo=True, is_complete=False, total=change.done, done=0, next_uid=0
         )
         folders = await other.access.mailbox.folders()
-        name = next((folder_name(x.folder) for x in folders if x.folder.id == target_id), "")
+        name = next((folder_label(x.folder) for x in folders if x.folder.id == target_id), "")
         return self._context.page(
             request,
             "mail/changed.html",
             change=change,
             are_gone=are_all_gone(change),
             next=undo if change.is_complete else change,
-            target=f"{name} of {other.owner}" if is_other else name,
+            target=tr("{folder} of {owner}", folder=name, owner=other.owner) if is_other else name,
         )
 
     async def star(self, request: WebRequest, folder_id: str) -> bytes:
@@ -181,12 +182,12 @@ def selected(request: WebRequest) -> list[int]:
     """Return the UIDs in a form. Messages that do not exist any more are ignored later."""
     uids = request.form().all("uid")
     if len(uids) > MESSAGES_PER_PAGE:
-        raise WebError(400, "Too many messages.")
+        raise WebError(400, tr("Too many messages."))
     return list(map(_uid, uids))
 
 
 def _uid(text: str) -> int:
     uid = parse_number(text)
     if uid is None or uid > MAX_UID:
-        raise WebError(400, "Invalid selection.")
+        raise WebError(400, tr("Invalid selection."))
     return uid

@@ -12,6 +12,7 @@ from attrs import evolve
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.mail.mailbox.cells import MAX_UID
@@ -65,7 +66,7 @@ class ComposePages(MessagePages):
         if page is not None:
             return page
         if token:
-            raise WebError(404, "This draft has been sent or deleted.")
+            raise WebError(404, tr("This draft has been sent or deleted."))
         to, subject = (one_line(request.query.text(name, "")) for name in ("to", "subject"))
         draft = Draft(to=to, subject=subject, text=request.query.text("text", ""))
         if not draft.text:  # A list server would read the signature as further commands.
@@ -145,7 +146,7 @@ class ComposePages(MessagePages):
         elif how == "forward":
             draft = prefill.forward(original, text, own, time_zone(request))
         elif is_cut:
-            raise WebError(413, "This message is too long to be edited here.")
+            raise WebError(413, tr("This message is too long to be edited here."))
         else:
             draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own)
         if how in ("reply", "reply-all", "forward"):
@@ -205,7 +206,7 @@ class ComposePages(MessagePages):
         try:
             (stored,) = await self._stored_attachments(request, draft)
         except InvalidMessage as error:
-            raise WebError(404, "This image has been deleted.") from error
+            raise WebError(404, tr("This image has been deleted.")) from error
         content_type = stored.part.part.content_type
         set_download_headers(request, stored.name, download_type(content_type))
         environment = self._context.environment

@@ -55,7 +55,7 @@ class Correspondents:
 
     def done_by(self, message: MailboxMessage) -> tuple[tuple[str, tuple[Person, ...]], ...]:
         """Return which members have sent or answered a message in the mailbox of a group."""
-        deeds = (("Sent", SENT_BY), ("Answered", ANSWERED_BY))
+        deeds = (("sent", SENT_BY), ("answered", ANSWERED_BY))
         found = ((label, members_in(message.flags, prefix)) for label, prefix in deeds)
         return tuple(
             (label, tuple(self._people[x] for x in names)) for label, names in found if names

@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator
 import msgspec
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.message.typed_addresses import one_line
 from penncloud.web.core.errors import WebError
@@ -114,14 +115,14 @@ class DraftForm:
             while isinstance(event := await self._next(), PartData):
                 value += event.data
                 if len(value) > remaining_bytes or count > _MAX_FIELDS:
-                    raise WebError(413, "The text of the message is too long.")
+                    raise WebError(413, tr("The text of the message is too long."))
             remaining_bytes -= len(value)
             _put(draft, part.name, value)
         if draft.kind not in ("new", "reply", "forward") or not TOKEN.fullmatch(draft.token):
-            raise WebError(400, "Invalid form data. Please open a new form.")
+            raise WebError(400, tr("Invalid form data. Please open a new form."))
         uid = parse_number(draft.uid or "0")
         if uid is None or uid > MAX_UID:
-            raise WebError(400, "The form has no valid original message. Please open it again.")
+            raise WebError(400, tr("The form has no valid original message. Please open it again."))
         return draft
 
     async def has_uploads(self) -> bool:
@@ -130,7 +131,7 @@ class DraftForm:
             if part.filename:
                 return True
             if part.filename is None:
-                raise WebError(400, "The fields of the form must come before the files.")
+                raise WebError(400, tr("The fields of the form must come before the files."))
             self._events.pop(0)
             while isinstance(await self._next(), PartData):
                 pass
@@ -156,7 +157,7 @@ class DraftForm:
         assert isinstance(part, PartBegins), "has_uploads returned True without a file"
         self._files += 1
         if self._files > MAX_FILES:
-            raise WebError(413, f"A message has at most {MAX_FILES} attachments.")
+            raise WebError(413, tr("A message has at most {limit} attachments.", limit=MAX_FILES))
         name = part.filename or ""
         content_id = name if part.name == "images" and _IMAGE.fullmatch(name) else ""
         return Upload(name, part.content_type, self._pieces(), content_id)
@@ -170,7 +171,7 @@ class DraftForm:
             data = await self._request.body.read()
             if not data:
                 if not self._parser.is_complete:
-                    raise WebError(400, "The form was incomplete.")
+                    raise WebError(400, tr("The form was incomplete."))
                 return None
             self._events.extend(self._parser.feed(data))
         return self._events[0]
@@ -186,7 +187,7 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
     try:
         text = value.decode("utf-8")
     except UnicodeDecodeError as error:
-        raise WebError(400, "The form is not valid UTF-8.") from error
+        raise WebError(400, tr("The form is not valid UTF-8.")) from error
     match name:
         case "keep" | "cloud":
             getattr(draft, name).append(text)
@@ -208,11 +209,11 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
         case "to" | "cc" | "bcc":
             if _ADDED_BCC.search(text):
                 raise WebError(
-                    400, "A line of the recipients begins with “Bcc:”. Use the field Bcc."
+                    400, tr("A line of the recipients begins with “Bcc:”. Use the field Bcc.")
                 )
             setattr(draft, name, one_line(text))
         case "sender" | "subject":
             text = text.replace("\t", " ")  # from a row of a spreadsheet
             if any(ord(char) < 32 or ord(char) == 127 for char in text):
-                raise WebError(400, "The sender and the subject cannot contain line breaks.")
+                raise WebError(400, tr("The sender and the subject cannot contain line breaks."))
             setattr(draft, name, text)

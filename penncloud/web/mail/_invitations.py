@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.scheduling.mailed import MailedEvents, Review
 from penncloud.services.calendars.scheduling.participants import Answer
@@ -45,11 +46,11 @@ class InvitationPages(MessagePages):
         place, answer = place_of(request), _ANSWERS.get(request.form().text("answer", ""))
         parsed = await self._messages.open(self._mailbox(request), folder_id, uid)
         if not (text := _calendar_part(parsed)):
-            raise WebError(400, "This message has no event for your calendar.")
+            raise WebError(400, tr("This message has no event for your calendar."))
         events, user = _events(self._cloud), request.login.name
         if proposal := request.form().text("proposal", ""):
             if (decision := request.form().text("decision")) not in ("accept", "decline"):
-                raise WebError(400, "Accept or decline the proposed time.")
+                raise WebError(400, tr("Accept or decline the proposed time."))
             await events.decide(user, text, _sender(parsed), proposal, accepts=decision == "accept")
         else:
             await events.confirm(user, text, _sender(parsed), answer)

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Manage
 from penncloud.services.mail.bulk_changes import MAX_SELECTED, Uid
 from penncloud.services.mail.later.scheduling import NotScheduled
@@ -63,7 +64,7 @@ class LaterPages(MessagePages):
         try:
             message = await self._messages.find(self._mailbox(request), folder_id, uid)
         except MessageNotFound as error:
-            raise WebError(404, "This message has been sent or cancelled.") from error
+            raise WebError(404, tr("This message has been sent or cancelled.")) from error
         if not message.is_scheduled:
             raise NotScheduled
         return message

@@ -7,15 +7,16 @@ from typing import Any, NamedTuple
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.formats.natural_order import natural_key
+from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import SEPARATOR
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._places import Place, place_of
-from penncloud.web.mail._template_filters import folder_name
 
 
 @frozen
@@ -112,12 +113,14 @@ def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) 
         return _Link(folder.id, folder.role, folder.purpose, label, path, target, unread)
 
     here = (
-        link(place, each, folder_name(each.folder))
+        link(place, each, folder_label(each.folder))
         for each in shown[place.owner].folders
         if each.folder.is_selectable
     )
     elsewhere = (
-        link(each.place, each.folders[0], owner if each.place.is_shared else "My mail")
+        link(
+            each.place, each.folders[0], owner if each.place.is_shared else translate(tr("My mail"))
+        )
         for owner, each in shown.items()
         if owner != place.owner
     )
@@ -128,7 +131,7 @@ def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) 
 def _targets(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _Targets:
     def options(mailbox: ShownMailbox) -> _Options:
         return tuple(
-            (place.target(mailbox.place, each.folder.id), folder_name(each.folder))
+            (place.target(mailbox.place, each.folder.id), folder_label(each.folder))
             for each in mailbox.folders
             if each.folder.is_selectable
             and each.folder.role not in ("drafts", "sent")

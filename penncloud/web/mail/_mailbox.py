@@ -12,7 +12,9 @@ from typing import Any
 from urllib.parse import quote
 
 from attrs import frozen
+from markupsafe import escape
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage
@@ -33,8 +35,8 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
+from penncloud.web.core.languages import reader
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
@@ -64,7 +66,7 @@ _FRAME_POLICY = (
     " sandbox allow-same-origin allow-popups allow-popups-to-escape-sandbox"
 )
 _FRAME = (
-    "<!doctype html><html lang><head><meta charset=utf-8><title>Message</title>"
+    "<!doctype html><html lang><head><meta charset=utf-8><title>{title}</title>"
     '<link rel=stylesheet href="{fonts}"><style>{style}</style></head><body dir=auto>'
 )
 _STYLE = (
@@ -88,9 +90,13 @@ _WHITE_PAGE = (
     "@media(prefers-color-scheme:dark){body{margin:0.75rem}}"
 )
 _CUT_NOTICE = (
-    '<p style="color:#7a4d00;background:#fff3d6;padding:0.4rem 0.75rem;border-radius:6px">This message is'
-    " too large or too complex to be shown in full. Download the original to see all of it.</p>"
+    '<p style="color:#7a4d00;background:#fff3d6;padding:0.4rem 0.75rem;border-radius:6px">'
+    "{text}</p>"
 )
+_CUT = tr(
+    "This message is too large or too complex to be shown in full. Download the original to see all of it."
+)
+_TITLE = tr("Message")
 
 
 @frozen
@@ -117,7 +123,7 @@ class MailboxPages(MessagePages):
         if re.fullmatch("[0-9a-f]{16}", before):
             before = ""  # A link to a list of version 0.2.
         if before and not _POSITION.fullmatch(before):
-            raise WebError(400, "Invalid message position.")
+            raise WebError(400, tr("Invalid message position."))
         sent = request.query.text("sent", "")
         place = place_of(request)
         key = (
@@ -126,7 +132,7 @@ class MailboxPages(MessagePages):
             place.access.can_edit,
             folder_id,
             before,
-            reader_zone.get(),
+            reader(),
         )
         listed = await self._lists.get(key, partial(self._list, request, folder_id, before))
         span = request.query.text("span", "")
@@ -199,7 +205,7 @@ class MailboxPages(MessagePages):
         last_uid = (await mailbox.folder(INBOX)).last_uid
         after = parse_number(request.query.text("after", str(last_uid)))
         if after is None:
-            raise WebError(400, "Invalid message position.")
+            raise WebError(400, tr("Invalid message position."))
         first = max(after, last_uid - _MAX_ANNOUNCED) + 1
         new = [
             MailboxMessage(INBOX, known.uid, entry, known.flags)
@@ -212,7 +218,7 @@ class MailboxPages(MessagePages):
             {
                 "url": f"/mail/{INBOX}/{each.uid}",
                 "sender": correspondents.sender(each.entry).label,
-                "subject": each.entry.subject or "(no subject)",
+                "subject": each.entry.subject or tr("(no subject)"),
                 "snippet": each.entry.snippet,
             }
             for each in new
@@ -309,12 +315,13 @@ class MailboxPages(MessagePages):
         request.setHeader(b"referrer-policy", b"no-referrer")
         request.setHeader(b"x-frame-options", b"SAMEORIGIN")
         head = _FRAME.format(
+            title=escape(_TITLE),
             fonts=self._context.static_url("css/fonts.css"),
             style=_STYLE
             + (_WHITE_PAGE if safe.has_colours else "")
             + ("" if _CSS_DIRECTION.search(safe.body) else _OWN_DIRECTIONS),
         )
-        notice = _CUT_NOTICE if safe.is_cut else ""
+        notice = _CUT_NOTICE.format(text=escape(_CUT)) if safe.is_cut else ""
         return f"{head}{notice}{safe.body}</body></html>".encode()
 
     async def images(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
@@ -324,7 +331,7 @@ class MailboxPages(MessagePages):
             await self._messages.find(self._mailbox(request), folder_id, uid)
         )
         if not sender:
-            raise WebError(400, "The sender of this message is not verified.")
+            raise WebError(400, tr("The sender of this message is not verified."))
         is_allowed = request.form().text("show", "") != "ask"
         await set_allows_images(self._editable(request), sender, is_allowed=is_allowed)
         return see_other(request, f"{place.url}/{folder_id}/{uid}")
@@ -369,7 +376,7 @@ def _find(folders: list[FolderStatus], folder_id: str) -> FolderStatus:
     for each in folders:
         if each.folder.id == folder_id:
             return each
-    raise WebError(404, "There is no such folder.")
+    raise WebError(404, tr("There is no such folder."))
 
 
 def _shown(message: Contents, number: int) -> Contents:
@@ -380,7 +387,7 @@ def _shown(message: Contents, number: int) -> Contents:
         for item, inner in each.enclosed:
             if item.part.number == number:
                 return inner
-    raise WebError(404, "The message has no such attachment.")
+    raise WebError(404, tr("The message has no such attachment."))
 
 
 def _is_same(message: MailboxMessage, folder_id: str, uid: int) -> bool:

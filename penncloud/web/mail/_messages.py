@@ -9,9 +9,11 @@ from io import BytesIO
 from weakref import WeakKeyDictionary
 from zipfile import ZipFile, ZipInfo
 
-from attrs import define, frozen
+from attrs import define, evolve, frozen
+from markupsafe import escape
 from twisted.internet.defer import DeferredSemaphore
 
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress
@@ -42,9 +44,10 @@ _ZIP_DATES = (315_532_800, 4_354_819_199)
 # Later dates of attached messages are shown as they are written.
 _LATEST_DATE_S = 2**32
 # For example "On 2 May 2026, Ada wrote:", in any language.
-_INTRODUCTION = re.compile(r"(?=.*[0-9@]).{1,500}:\s*+")
+_INTRODUCTION = re.compile(r"(?=.*[0-9@]).{1,500}[:\uff1a]\s*+")
 # Addresses of one header field.
 _MAX_ADDRESSES = 100
+_SHOW_QUOTE = tr("Show quoted text")
 _PLAIN_STYLE = "white-space:pre-wrap;unicode-bidi:plaintext"
 
 # All pages and endpoints of a frontend share the limit of parsers.
@@ -117,7 +120,7 @@ class MessageNotFound(WebError):
     """The folder does not contain this message."""
 
     def __init__(self) -> None:
-        super().__init__(404, "This message has been moved or deleted.")
+        super().__init__(404, tr("This message has been moved or deleted."))
 
 
 class Messages:
@@ -171,7 +174,9 @@ class Messages:
 
     async def safe_html(self, shown: Contents, *, with_remote_images: bool) -> html.SafeHtml:
         """Return the text of a message, or of something enclosed in it, as sanitised HTML."""
-        return await self._environment.run_in_thread(_safe_html, shown, with_remote_images)
+        safe = await self._environment.run_in_thread(_safe_html, shown, with_remote_images)
+        summary = html.QUOTE_SUMMARY.replace(_SHOW_QUOTE, escape(_SHOW_QUOTE))
+        return evolve(safe, body=safe.body.replace(html.QUOTE_SUMMARY, summary))
 
 
 class MessagePages(MailPages):
@@ -261,12 +266,12 @@ class _Viewer:
     def _enclosed(self, part: mime.Part, inner: Contents) -> EnclosedView:
         headers = inner.headers
         is_report = part.content_type.startswith("message/")
-        label = "Report" if is_report else part.download_name
+        label = trc("noun", "Report") if is_report else part.download_name
         date = headers.text("date")[:100]
         sent = parse_date(date)
         return EnclosedView(
             number=part.number,
-            label="Attached message" if headers.fields else label,
+            label=tr("Attached message") if headers.fields else label,
             subject=headers.text("subject"),
             date=date,
             sent=sent if sent is not None and 0 <= sent <= _LATEST_DATE_S else None,

@@ -8,6 +8,7 @@ from typing import Final, Protocol
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Read
 from penncloud.services.files.tree.entries import Entry, FilesError
 from penncloud.services.formats.addresses import NamedAddress
@@ -74,7 +75,7 @@ class Composer:
                     found.append(each)
         if missing:
             raise InvalidMessage(
-                "some attachments have been deleted; remove them or add them again"
+                tr("some attachments have been deleted; remove them or add them again")
             )
         return found
 
@@ -83,7 +84,9 @@ class Composer:
     ) -> OutgoingMessage:
         """Return the message without its addresses and Message-ID. Raises InvalidMessage."""
         if len(draft.subject) > MAX_SUBJECT_CHARS:
-            raise InvalidMessage(f"the subject is longer than {MAX_SUBJECT_CHARS} characters")
+            raise InvalidMessage(
+                tr("the subject is longer than {limit} characters", limit=MAX_SUBJECT_CHARS)
+            )
         text, body = draft.text, ""
         if draft.html:
             text, body = await self._context.environment.run_in_thread(_clean, draft.html)
@@ -120,10 +123,13 @@ class Composer:
                 entry = None
             if entry is None or entry.is_folder:
                 raise InvalidMessage(
-                    f"“{name[:100]}” is not in Files any more; remove it from the message"
+                    tr(
+                        "“{name}” is not in Files any more; remove it from the message",
+                        name=name[:100],
+                    )
                 )
             if not entry.can_download:
-                raise InvalidMessage(f"“{name}” is shared with you without downloads")
+                raise InvalidMessage(tr("“{name}” is shared with you without downloads", name=name))
             found.append(entry)
         return found
 
@@ -157,7 +163,7 @@ def _clean(source: str) -> tuple[str, str]:
     """Return the text of the message without and with formatting. Raises InvalidMessage."""
     body, is_cut = html.clean([source])
     if is_cut:
-        raise InvalidMessage("the text of the message is too long")
+        raise InvalidMessage(tr("the text of the message is too long"))
     return plain_text.from_html(body), body
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime, tzinfo
 from html import escape
 
 from attrs import frozen
 
+from penncloud.platform.i18n import Moment, tr, translate, trc
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.message import mime, plain_text
 from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, ForwardedPart
@@ -24,6 +26,10 @@ _MAX_REFERENCES = 20
 # A later time in the field Date is a mistake.
 _LATEST_DATE_S = 2**32
 _EMPTY_LINE = "<div><br></div>"
+# What mail programs write instead of "Re:". Prefixes of forwards, such as "WG:", belong to the subject.
+_REPLY_PREFIXES = re.compile(
+    r"(?i)(?:(?:re|aw|antw|antwort|rép|回复|回覆|答复|答覆)(?:\[\d+\])?\s*[:\uff1a]\s*)+"
+)
 
 
 @frozen
@@ -93,7 +99,7 @@ def reply(
         to=as_typed(recipients.to),
         cc=as_typed(recipients.cc),
         bcc=as_typed(recipients.bcc),
-        subject=subject if subject[:3].lower() == "re:" else f"Re: {subject}",
+        subject=_reply_subject(subject),
         text=_quoted(introduction, text.text[:_MAX_QUOTED_CHARS]),
         html=2 * _EMPTY_LINE
         + f'<div class="gmail_quote"><div>{escape(introduction)}</div>'
@@ -159,6 +165,14 @@ def add_signature(draft: Draft, signature: str) -> None:
         draft.html = f"{2 * _EMPTY_LINE}{plain_text.to_html(signature)}{draft.html}"
 
 
+def _reply_subject(subject: str) -> str:
+    """All programs know "Re:" (RFC 5322, 3.6.5), so it replaces the prefixes of other languages."""
+    if subject[:3].lower() == "re:":
+        return subject
+    prefixes = _REPLY_PREFIXES.match(subject)
+    return f"Re: {subject[prefixes.end() :] if prefixes else subject}"
+
+
 def _joined(addresses: Iterable[NamedAddress]) -> str:
     """Return addresses for people to read: without the backslashes of a header."""
     return ", ".join(
@@ -176,24 +190,30 @@ def _quoted(introduction: str, text: str) -> str:
 
 
 def _introduction(original: ParsedMessage, zone: tzinfo) -> str:
-    return f"On {_date_text(original, zone)}, {_authors(original)} wrote:"
+    date, authors = _date_text(original, zone), _authors(original)
+    return translate(tr("On {date}, {sender} wrote:", date=date, sender=authors))
 
 
 def _forwarded_head(original: ParsedMessage, zone: tzinfo) -> str:
     """Return the lines above a forwarded message. They do not reveal Bcc."""
     fields = {
-        "From": _authors(original),
-        "Date": _date_text(original, zone),
-        "Subject": original.subject,
-        "To": _joined(original.addresses["to"]),
-        "Cc": _joined(original.addresses["cc"]),
+        trc("mail header", "From"): _authors(original),
+        tr("Date"): _date_text(original, zone),
+        tr("Subject"): original.subject,
+        trc("mail header", "To"): _joined(original.addresses["to"]),
+        tr("Cc"): _joined(original.addresses["cc"]),
     }
-    lines = (f"{name}: {value}" for name, value in fields.items() if value)
-    return "\n".join(("---------- Forwarded message ----------", *lines))
+    lines = (
+        translate(tr("{field}: {value}", field=name, value=value))
+        for name, value in fields.items()
+        if value
+    )
+    title = translate(tr("Forwarded message"))
+    return "\n".join((f"---------- {title} ----------", *lines))
 
 
 def _authors(original: ParsedMessage) -> str:
-    return _joined(original.addresses["from"][:3]) or "somebody"
+    return _joined(original.addresses["from"][:3]) or tr("somebody")
 
 
 def _date_text(original: ParsedMessage, zone: tzinfo) -> str:
@@ -203,4 +223,5 @@ def _date_text(original: ParsedMessage, zone: tzinfo) -> str:
     date = datetime.fromtimestamp(seconds, zone)
     # Some zones have no abbreviation.
     name = date.strftime("%Z" if date.strftime("%Z").isalpha() else "%z")
-    return f"{date:%Y-%m-%d at %H:%M} {name}"
+    day, time = Moment(date, "yMMMd", f"{date:%Y-%m-%d}"), Moment(date, "jm", f"{date:%H:%M}")
+    return tr("{date} at {time} {zone}", date=day, time=time, zone=name)

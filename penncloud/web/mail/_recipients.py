@@ -9,6 +9,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.i18n import Listed, tr, translate, trn
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.calendars.ical.fields import MAX_ATTENDEES
 from penncloud.services.contacts.finding import Suggested, suggest_recipients
@@ -55,10 +56,14 @@ class FieldLimits:
 
 
 _RECIPIENTS: Final = FieldLimits(
-    MAX_RECIPIENTS, MAX_TYPED_BYTES, f"a message has 1 to {MAX_RECIPIENTS} recipients"
+    MAX_RECIPIENTS,
+    MAX_TYPED_BYTES,
+    tr("a message has 1 to {limit} recipients", limit=MAX_RECIPIENTS),
 )
 ATTENDEES: Final = FieldLimits(
-    MAX_ATTENDEES, MAX_TYPED_ATTENDEE_BYTES, f"an event can have at most {MAX_ATTENDEES} attendees"
+    MAX_ATTENDEES,
+    MAX_TYPED_ATTENDEE_BYTES,
+    tr("an event can have at most {limit} attendees", limit=MAX_ATTENDEES),
 )
 
 
@@ -96,7 +101,9 @@ class RecipientPages(Pages):
         limits = ATTENDEES if request.form().text("kind", "") == "attendees" else _RECIPIENTS
         entries, questions = await _read_field(self._context, text, limits)
         if questions:
-            return people_field.chips(self._context, request, (), " ".join(_sentences(questions)))
+            return people_field.chips(
+                self._context, request, (), Listed.of(_sentences(questions), " ")
+            )
         choices = await self._choices(entries, await self._problems(request.login.name, entries))
         return people_field.chips(self._context, request, choices)
 
@@ -155,7 +162,9 @@ class RecipientPages(Pages):
             accepting = await gather(_accepts_mail(dns, each) for each in domains)
             for domain, accepts in zip(domains, accepting, strict=True):
                 for each in (x for x in found if not accepts and found[x].domain == domain):
-                    problems[each] = f"{domain} does not receive mail. Check the address."
+                    problems[each] = tr(
+                        "{domain} does not receive mail. Check the address.", domain=domain
+                    )
         return problems
 
 
@@ -168,7 +177,7 @@ def _contact_choice(found: Suggested) -> Choice:
     if not found.is_group:
         return members[0]
     members = list({each.detail.lower(): each for each in members}.values())
-    count = f"{len(members)} contact{'' if len(members) == 1 else 's'}"
+    count = translate(trn("{count} contact", "{count} contacts", len(members)))
     value = ", ".join(each.value for each in members)
     return Choice(value, count, Person("", found.label, is_group=True), members=members)
 
@@ -235,7 +244,7 @@ async def read_recipients(
                 field.append(shown)
         fields.append(tuple(field))
     if not addresses:
-        raise InvalidMessage("enter at least one recipient")
+        raise InvalidMessage(tr("enter at least one recipient"))
     to, cc, bcc = fields
     return Recipients(to, cc, bcc, tuple(addresses.values()))
 
@@ -272,5 +281,7 @@ def _complete(recipient: NamedAddress, domain: str) -> tuple[NamedAddress, Addre
         # Checked again, because IDNA makes a domain longer.
         address = parse_address(str(Address(address.local, ascii_domain(address.domain))))
     except BadAddress as error:
-        raise InvalidMessage(f"“{text[:100]}” is not a mail address: {error}") from error
+        raise InvalidMessage(
+            tr("“{text}” is not a mail address: {error}", text=text[:100], error=error)
+        ) from error
     return NamedAddress(recipient.name, str(address)), address

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Manage
 from penncloud.services.mail.settings.filters import Field, Filter, Test
@@ -115,7 +116,7 @@ def _entered(form: Form) -> MailFilter:
             for field, text, test in zip(fields, texts, tests, strict=True)
         ]
     except ValueError as error:
-        raise WebError(400, "Invalid filter.") from error
+        raise WebError(400, tr("Invalid filter.")) from error
     return MailFilter(
         conditions,
         match="any" if form.text("match", "") == "any" else "all",
@@ -135,7 +136,7 @@ def _decode(text: str) -> Filter | None:
     try:
         return msgspec.json.decode(text, type=Filter) if text else None
     except msgspec.MsgspecError as error:
-        raise WebError(400, "Invalid filter.") from error
+        raise WebError(400, tr("Invalid filter.")) from error
 
 
 def _saved(filters: list[Filter], old: Filter | None, new: Filter) -> list[Filter]:

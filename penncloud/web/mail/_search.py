@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
@@ -48,7 +49,7 @@ class SearchPages(MailPages):
                 query = parse_query(text, circumstances)
                 result, notes = await search.search(query, before=before), query.notes
             except BadQuery as error:
-                problem = str(error)
+                problem = message_of(error)
         return await self._panes(
             request,
             "mail/search.html",
@@ -71,5 +72,5 @@ def parse_position(text: str) -> Document | None:
         return None
     match = POSITION.fullmatch(text)
     if match is None:
-        raise WebError(400, "Invalid message position.")
+        raise WebError(400, tr("Invalid message position."))
     return int(match[1]), match[2]

@@ -7,11 +7,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
-from penncloud.services.mail.mailbox.folders import MAX_NAME_CHARS, BadFolder, NoSuchFolder
+from penncloud.services.mail.mailbox.folder_labels import folder_label, stored_name
+from penncloud.services.mail.mailbox.folders import (
+    MAX_NAME_CHARS,
+    SEPARATOR,
+    BadFolder,
+    NoSuchFolder,
+    same_name,
+)
 from penncloud.services.mail.settings.mail_settings import Vacation, change_settings, read_settings
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import sentence
@@ -87,7 +95,7 @@ class SettingsPages(MailPages):
         folder_id, name = form.text("id", ""), form.text("name", "").strip()
         try:
             if not folder_id:
-                await mailbox.folder_list.create(name)
+                await mailbox.folder_list.create(await self._stored_name(request, name))
             elif form.text("delete", ""):
                 status = await mailbox.folder(folder_id)
                 if status.messages and not form.text("confirmed", ""):
@@ -99,16 +107,24 @@ class SettingsPages(MailPages):
                     )
                 await mailbox.editor.delete_folder(folder_id)
             else:
-                await mailbox.folder_list.rename(folder_id, name)
+                await mailbox.folder_list.rename(folder_id, await self._stored_name(request, name))
         except (BadFolder, NoSuchFolder) as error:
             return await self.show(request, sentence(error))
         return to_settings(request)
+
+    async def _stored_name(self, request: WebRequest, typed: str) -> str:
+        """Return the name for programs. The user's own folders take precedence over translations."""
+        folders = [each.folder for each in await self._mailbox(request).folders()]
+        if any(same_name(each.name, typed.partition(SEPARATOR)[0]) for each in folders):
+            return typed
+        return next((x.name for x in folders if folder_label(x) == typed), stored_name(typed))
 
     async def change_signature(self, request: WebRequest) -> bytes:
         signature = request.form().text("text", "").replace("\r\n", "\n").strip()
         if len(signature) > _MAX_SIGNATURE_CHARS:
             return await self.show(
-                request, f"The signature can have up to {_MAX_SIGNATURE_CHARS} characters."
+                request,
+                tr("The signature can have up to {limit} characters.", limit=_MAX_SIGNATURE_CHARS),
             )
         return await self._set(request, signature=signature)
 
@@ -121,9 +137,9 @@ class SettingsPages(MailPages):
             try:
                 last_day = datetime.fromisoformat(form.text("last_day", "")).date()
             except ValueError:
-                return await self.show(request, "Enter the last day of your vacation.")
+                return await self.show(request, tr("Enter the last day of your vacation."))
             if not text or len(text) > _MAX_TEXT_CHARS:
-                return await self.show(request, "Enter a text for the reply.")
+                return await self.show(request, tr("Enter a text for the reply."))
             vacation = Vacation(text, end_of_day(last_day, time_zone(request)))
         return await self._set(request, vacation=vacation)
 

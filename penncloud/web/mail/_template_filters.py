@@ -11,7 +11,9 @@ from markupsafe import Markup
 from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
-from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, Folder, purpose_of
+from penncloud.services.mail.junk.reasons import reason_message
+from penncloud.services.mail.mailbox.folder_labels import folder_label
+from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, purpose_of
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
 from penncloud.web.core.context import WebContext
@@ -23,13 +25,13 @@ def add_filters(context: WebContext) -> None:
     templates, cluster = context.templates, context.cluster
     templates.filters.update(
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
-        folder_name=folder_name,
+        folder_name=folder_label,
+        junk_reason=reason_message,
         folder_purpose=purpose_of,
         has_thumbnail=has_thumbnail,
         unsubscribe_offer=offer_of,
         is_unsubscribed=lambda message: UNSUBSCRIBED in message.flags,
     )
-    template: Any = templates.get_template("mail/row.html").module
     cached: Any = templates.globals["cached"]
 
     def row(item: MailboxMessage | Conversation, mail_url: str, *colleagues: Person) -> str:
@@ -39,6 +41,7 @@ def add_filters(context: WebContext) -> None:
         people = known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
         senders = conversation and [known.sender(x.entry) for x in conversation.participants]
         deeds = known.done_by(each)
+        template: Any = context.templates.get_template("mail/row.html").module
         return str(template.message_row(each, mail_url, people, deeds, conversation, senders))
 
     def rows(
@@ -56,8 +59,3 @@ def shown_messages(item: MailboxMessage | Conversation) -> Sequence[MailboxMessa
         return (item,)
     last = item.participants[-1]
     return item.participants if last is item.newest else (item.newest, *item.participants)
-
-
-def folder_name(folder: Folder) -> str:
-    """Return the name of a mail folder to show. IMAP calls the inbox INBOX."""
-    return "Inbox" if folder.role == "inbox" else folder.name

@@ -12,6 +12,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK, RowKind, digest
 from penncloud.services.formats.addresses import (
@@ -81,17 +82,23 @@ class Aliases:
         column = ALIASES[local, domain]
         if domain and domains is not None and not _contains(domains, domain):
             raise BadAlias(
-                f"this cloud has no addresses in {domain}, only in {', '.join(domains)}."
-                " Add a domain to other_domains in the configuration"
+                tr(
+                    "this cloud has no addresses in {domain}, only in {domains}. Add a domain to "
+                    "other_domains in the configuration",
+                    domain=domain,
+                    domains=", ".join(domains),
+                )
             )
         if await find_account(self._table, local) is not None:
-            raise BadAlias(f"there is already a user {local}")
+            raise BadAlias(tr("there is already a user {name}", name=local))
         if await find_name(self._table, local) == "group":
-            raise BadAlias(f"there is already a group {local}")
+            raise BadAlias(tr("there is already a group {name}", name=local))
         if await is_reserved(self._table, local) and not await self._row.read(column):
-            raise BadAlias(f"the name {local} is reserved, because its owner was deleted")
+            raise BadAlias(
+                tr("the name {name} is reserved, because its owner was deleted", name=local)
+            )
         if not targets:
-            raise BadAlias("an alias needs at least one user, group or address")
+            raise BadAlias(tr("an alias needs at least one user, group or address"))
         for target in targets:
             await self._check_target(target)
         await self._row.put(column, tuple(targets))
@@ -101,20 +108,24 @@ class Aliases:
             try:
                 outside_address(name)
             except BadAddress as error:
-                raise BadAlias(f"“{name}” is not a mail address: {error}") from error
+                raise BadAlias(
+                    tr("“{name}” is not a mail address: {error}", name=name, error=error)
+                ) from error
             return
         if await find_account(self._table, name) is not None:
             return
         group = await find_group(self._table, name)
         if group is None or not (group.members or group.outside or group.has_mailbox):
-            raise BadAlias(f"there is no user {name}, and no group {name} with members")
+            raise BadAlias(
+                tr("there is no user {name}, and no group {name} with members", name=name)
+            )
 
     async def delete(self, text: str) -> None:
         """Raises BadAlias, but not if the alias has ended with its last target: scripts delete both."""
         key = _parse(text)
         has_ended = await self._ended.delete(_ENDED["\0".join(key)])
         if not (await self._row.delete(ALIASES[key]) or has_ended):
-            raise BadAlias(f"there is no alias {text}")
+            raise BadAlias(tr("there is no alias {text}", text=text))
 
     async def hand_over(self, owner: str, heir: str) -> None:
         """Give an heir the address of an owner who leaves, in all domains, and its place in aliases."""
@@ -143,7 +154,7 @@ def outside_address(text: str) -> Address:
     """Return an address at another server to which mail can be forwarded. Raises BadAddress."""
     address = parse_address(text)
     if "." not in ascii_domain(address.domain):
-        raise BadAddress("the part after the @ is not a complete domain, such as example.org")
+        raise BadAddress(tr("the part after the @ is not a complete domain, such as example.org"))
     return address
 
 
@@ -161,5 +172,5 @@ def _parse(text: str) -> tuple[str, str]:
         parse_address(f"{'x' if local == CATCH_ALL else local}@{domain if at else 'x'}")
         ascii_domain(domain)
     except PennCloudError as error:
-        raise BadAlias(f"“{text}” is not an address: {error}") from error
+        raise BadAlias(tr("“{text}” is not an address: {error}", text=text, error=error)) from error
     return local, domain

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Right
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.identity.grants import member_right
@@ -17,7 +18,9 @@ class MembersOnly(PennCloudError):
     """Some recipients accept mail only from members. Nothing was sent."""
 
     def __init__(self, addresses: Sequence[str]) -> None:
-        super().__init__("only members can write to " + ", ".join(addresses))
+        super().__init__(
+            tr("only members can write to {addresses}", addresses=", ".join(addresses))
+        )
 
 
 @frozen

@@ -7,6 +7,7 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.platform.i18n import Locale
 from penncloud.services.base.rights import Right
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import (
@@ -71,6 +72,14 @@ class LocalAddresses:
         if domain and self.is_local(Address(local, domain)):
             return Author(user=without_tag(local.lower()))
         return Author(address=proven_address)
+
+    async def locale_of(self, address: Address) -> Locale:
+        """Return the locale that all users behind an address have, or else the cloud's default."""
+        locales = self._common.locales
+        owners = (await self.resolve(address)).recipients if self.is_local(address) else ()
+        people = await self._common.people.get_many(each.user for each in owners)
+        found = {await locales.of(people[each.user]) for each in owners}
+        return found.pop() if len(found) == 1 else await locales.default()
 
     async def find_users(self, address: Address) -> Sequence[LocalRecipient]:
         """Return the owners that receive the mail for a local address. Raises Unavailable."""

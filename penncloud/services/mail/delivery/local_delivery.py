@@ -22,6 +22,7 @@ from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import PUSH
 from penncloud.services.base.rights import Edit, Read
@@ -67,7 +68,7 @@ class RecipientsLeft(PennCloudError):
     """
 
     def __init__(self, owners: Sequence[str]) -> None:
-        super().__init__("there is no longer a mailbox of " + ", ".join(owners))
+        super().__init__(tr("there is no longer a mailbox of {owners}", owners=", ".join(owners)))
         self.owners = owners
 
 

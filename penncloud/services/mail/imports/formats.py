@@ -6,24 +6,31 @@ import codecs
 import re
 from typing import Final, Literal
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.mail.imports.mbox_splitter import begins_with_separator, contains_separator
 from penncloud.services.mail.imports.source import FIELD_NAME, count_usual_fields
 
 Format = Literal["mbox", "message", "emlx", "zip", "tar", "empty", "other"]
 
-_USE_IMAP: Final = "use `penncloud import imap` while its server runs"
+
 _FOREIGN: Final = {
-    rb"!BDN": "it is an Outlook data file (PST or OST); convert it to mbox files with `readpst -r`",
-    rb"\xcf\xad\x12\xfe": "it is a folder of Outlook Express (DBX); convert it to .eml files",
-    rb"\d M[0-9a-f]+ C[0-9a-f]+\n": f"it is in Dovecot's format dbox; {_USE_IMAP}",
-    rb"CRYPTED\x03\x07": f"Dovecot has encrypted it; {_USE_IMAP}",
-    rb"\*mbx\*\r\n": "it is in the format mbx of UW IMAP; convert it to an mbox file",
-    rb"\x01\x01\x01\x01\r?\n": "it is in the format MMDF; convert it to an mbox file",
-    rb"BABYL OPTIONS:": "it is in the format Babyl; convert it to an mbox file",
-    rb"7z\xbc\xaf\x27\x1c": "it is a 7z archive; unpack it first",
-    rb"Rar!\x1a\x07": "it is a RAR archive; unpack it first",
-    rb"\x1f\x9d": "it is compressed with `compress`; unpack it first",
+    rb"!BDN": tr(
+        "it is an Outlook data file (PST or OST); convert it to mbox files with `readpst -r`"
+    ),
+    rb"\xcf\xad\x12\xfe": tr("it is a folder of Outlook Express (DBX); convert it to .eml files"),
+    rb"\d M[0-9a-f]+ C[0-9a-f]+\n": tr(
+        "it is in Dovecot's format dbox; use `penncloud import imap` while its server runs"
+    ),
+    rb"CRYPTED\x03\x07": tr(
+        "Dovecot has encrypted it; use `penncloud import imap` while its server runs"
+    ),
+    rb"\*mbx\*\r\n": tr("it is in the format mbx of UW IMAP; convert it to an mbox file"),
+    rb"\x01\x01\x01\x01\r?\n": tr("it is in the format MMDF; convert it to an mbox file"),
+    rb"BABYL OPTIONS:": tr("it is in the format Babyl; convert it to an mbox file"),
+    rb"7z\xbc\xaf\x27\x1c": tr("it is a 7z archive; unpack it first"),
+    rb"Rar!\x1a\x07": tr("it is a RAR archive; unpack it first"),
+    rb"\x1f\x9d": tr("it is compressed with `compress`; unpack it first"),
 }
 # Old Office documents begin in the same way.
 _COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
@@ -34,9 +41,9 @@ _EMLX: Final = re.compile(rb"\d+ *\r?\n")
 def foreign_format(head: bytes, name: str = "") -> str:
     """Return what to do with a file that may contain mail in a format that we cannot read, or ""."""
     if head.startswith(_COMPOUND_FILE) and not name.endswith(_OFFICE_DOCUMENTS):
-        return "it is an Outlook message (MSG); convert it to an .eml file with `msgconvert`"
+        return tr("it is an Outlook message (MSG); convert it to an .eml file with `msgconvert`")
     if name.endswith(".olm"):
-        return "it is an archive of Outlook for Mac (OLM); convert it to mbox files"
+        return tr("it is an archive of Outlook for Mac (OLM); convert it to mbox files")
     return next((text for magic, text in _FOREIGN.items() if re.match(magic, head)), "")
 
 

@@ -19,6 +19,7 @@ from typing import Final, Protocol
 from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import BYTES, RowKind, digest
 from penncloud.services.base.rights import Edit
@@ -270,7 +271,9 @@ class Importer:
             return (await self._mailbox.folder_list.create(name)).id
         except BadFolder as error:
             self._refused.add(target)
-            self._observer.problem(Skipped(target, f"the folder cannot be created: {error}"))
+            self._observer.problem(
+                Skipped(target, tr("the folder cannot be created: {error}", error=error))
+            )
             return None
 
 
@@ -280,7 +283,7 @@ def _until_unreadable(
     try:
         yield from messages
     except Unreadable as error:
-        yield failed_message(folder.name, 1.0, str(error))
+        yield failed_message(folder.name, 1.0, message_of(error))
 
 
 def _token(message: SourceMessage, target: str | None) -> str:

@@ -16,6 +16,7 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.sources import PIECE_BYTES
 from penncloud.services.mail.imports.folder_names import name_within
 from penncloud.services.mail.imports.gmail_labels import read_labels
@@ -53,10 +54,10 @@ def read_mbox(
 ) -> Iterator[SourceMessage]:
     """Yield the messages of a file. Folders for labels are within `parent`. Raises Unreadable."""
     for raw in Splitter(pieces, max_bytes + MAX_HEADER_BYTES).messages():
-        where = f"{position}, byte {raw.offset}"
+        where = tr("{file}, byte {position}", file=position, position=raw.offset)
         if not raw.separator and not _has_header(raw.text or b""):
             if raw.text is None or raw.text.strip():
-                problem = "the file does not begin with a “From ” line"
+                problem = tr("the file does not begin with a “From ” line")
                 yield failed_message(where, progress(), problem)
         elif raw.text is None:
             yield failed_message(where, progress(), too_large(max_bytes))

@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.mail.imports.source import EMPTY_LINE, FIELD_NAME, count_usual_fields
 from penncloud.services.mail.imports.status_fields import OWN_FIELDS
@@ -147,7 +148,11 @@ class Splitter:
             if not self._fill(end + 1):
                 if self._damage is not None:
                     raise Unreadable(
-                        f"{self._damage}; the text from byte {start} on is not imported"
+                        tr(
+                            "{reason}; the text from byte {position} on is not imported",
+                            reason=self._damage,
+                            position=start,
+                        )
                     )
                 at = end
                 break

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 from attrs import frozen
 from imapclient import imap_utf7
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.formats.compression import decompress, peek
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped
 from penncloud.services.mail.message.line_ends import LineEnds
@@ -80,7 +81,7 @@ class Content:
             return too_large(self._max_bytes)
         head = self.head()
         if not FIELD_NAME.match(head) and not count_usual_fields(head):
-            return "the message is damaged: it has no header"
+            return tr("the message is damaged: it has no header")
         return ""
 
     def head(self) -> bytes:
@@ -142,7 +143,7 @@ class Source(Protocol):
 
 
 def too_large(max_bytes: int) -> str:
-    return f"the message is larger than {max_bytes:,} bytes"
+    return tr("the message is larger than {limit} bytes", limit=Number(max_bytes, has_commas=True))
 
 
 def failed_message(position: str, progress: float, problem: str) -> SourceMessage:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.archives import File
 from penncloud.services.formats.compression import decompress, peek
 from penncloud.services.formats.sources import Unreadable
@@ -15,9 +16,10 @@ from penncloud.services.mail.imports.formats import recognize
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.message_files import read_message
 from penncloud.services.mail.imports.source import SourceFolder, SourceMessage, text_pieces
+from penncloud.services.mail.mailbox.folder_labels import stored_name
 from penncloud.services.mail.message.summary import HEAD_BYTES
 
-_UNPACK = "it is an archive or compressed; unpack it, and upload the mbox file in it"
+_UNPACK = tr("it is an archive or compressed; unpack it, and upload the mbox file in it")
 
 
 class UploadedMail:
@@ -27,7 +29,7 @@ class UploadedMail:
 
     def __init__(self, file: File, folder: str) -> None:
         self._file = file
-        self._folder = typed_name(folder.strip() or "INBOX")
+        self._folder = typed_name(stored_name(folder.strip()) or "INBOX")
         self._is_mbox = False
 
     def folders(self) -> Sequence[SourceFolder]:
@@ -39,7 +41,7 @@ class UploadedMail:
         if format_ in ("zip", "tar"):
             raise Unreadable(_UNPACK)
         if format_ not in ("mbox", "message"):
-            raise Unreadable("it is neither an mbox file nor an .eml file")
+            raise Unreadable(tr("it is neither an mbox file nor an .eml file"))
         self._is_mbox = format_ == "mbox"
         return [SourceFolder(file.name, self._folder)]
 

@@ -19,6 +19,7 @@ from penncloud.platform.cache import Cache
 from penncloud.services.base.migrations import Migration
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address_list
+from penncloud.services.mail.junk import reasons
 from penncloud.services.mail.junk.model import Model, Slots, hashed, slots_of
 from penncloud.services.mail.junk.storage import Adviser, Knowledge, Learned, read_advisers
 from penncloud.services.mail.junk.tokens import SENDER, Tokens, tokens_of
@@ -32,7 +33,7 @@ MIN_ADVISERS: Final = 3
 # A model takes about half a MiB.
 MAX_REMEMBERED_BYTES: Final = 34 * 1024 * 1024
 ADVISERS_REFRESH_S: Final = 60.0
-FORGED_SENDER: Final = "Its sender is probably forged: it fails the DMARC check."
+
 
 # Added to the score of a message that fails SPF or DMARC.
 _FAILED_CHECK: Final = 0.15
@@ -80,7 +81,7 @@ class Judge:
         """Return a reason as `Entry.junk_reason`, or "" while servers of 0.3 would drop that."""
         if not await self._common.migrations.is_done(self._upgraded):
             return ""
-        return Header(reason, header_name="X-Junk-Reason").encode(linesep="\r\n")
+        return Header(str(reason), header_name="X-Junk-Reason").encode(linesep="\r\n")
 
     async def _judge(self, owner: str, version: str, entry: NewEntry, evidence: Evidence) -> str:
         own = await self._knowledge(owner, version) if version else Knowledge()
@@ -98,7 +99,7 @@ class Judge:
         if model is not None:
             score = model.score(slots, distrusted) + penalty
             if score > model.threshold:
-                return f"It resembles earlier junk in this mailbox{_words(model, tokens)}.{doubt}"
+                return f"{reasons.resembles_junk(_words(model, tokens))}{doubt}"
             if score < _CLEARLY_GOOD:
                 return ""
         votes = sum(
@@ -106,7 +107,7 @@ class Judge:
             for each in advisers
         )
         if 2 * votes > len(advisers):
-            return f"It resembles what several other users have marked as junk.{doubt}"
+            return f"{reasons.ADVISED}{doubt}"
         return ""
 
     async def _split(self, evidence: Evidence) -> tuple[Tokens, Slots]:
@@ -144,14 +145,14 @@ class Judge:
 def _doubt(own: Knowledge, entry: NewEntry, evidence: Evidence) -> str:
     """Return a sentence if the address in From may be forged."""
     if evidence.failed_check:
-        return f" Its sender fails the {evidence.failed_check} check."
+        return f" {reasons.failed_check(evidence.failed_check)}"
     claimed = parse_address_list(entry.summary.sender, 1) if evidence.is_unproven else []
     if any(own.has_written_to(each.address) for each in claimed):
-        return " It names a known sender, but neither SPF nor DKIM confirms that."
+        return f" {reasons.UNCONFIRMED_SENDER}"
     return ""
 
 
 def _words(model: Model, tokens: Tokens) -> str:
     words = (x for x in tokens.text if x.isalpha() and 1 < len(x) <= _MAX_WORD_CHARS)
     worst = model.worst(words, _SHOWN_WORDS)
-    return ", with words such as " + ", ".join(f'"{x}"' for x in worst) if worst else ""
+    return ", ".join(f'"{x}"' for x in worst)

@@ -22,6 +22,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Wording, message_of, tr, wording_of
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Manage
@@ -56,18 +57,14 @@ MAX_SCHEDULED: Final = 200
 # The outbox remembers a token for two days. After this time, a repetition might send a second message.
 _CLAIM_S: Final = 86_400.0
 _REVOCATION_PAUSE_S: Final = 30.0
-_REVOKED: Final = "your password was reset, or other access to your account was ended"
-_DISABLED: Final = "your account was disabled"
-_RESTORED: Final = (
+_REVOKED: Final = tr("your password was reset, or other access to your account was ended")
+_DISABLED: Final = tr("your account was disabled")
+_RESTORED: Final = tr(
     "the cloud was restored from a backup. You may have sent or cancelled the message before that"
 )
-_UNCONFIRMED: Final = "sending was interrupted for more than a day. Look in Sent before you send it"
-_NOTICE: Final = """The cloud has stopped your scheduled message “{subject}” to {recipients}.
-
-The reason: {reason}.
-
-The message is in your folder Drafts.
-"""
+_UNCONFIRMED: Final = tr(
+    "sending was interrupted for more than a day. Look in Sent before you send it"
+)
 
 
 class _Plan(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -81,6 +78,7 @@ class _Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     )
     claimed: float | None = None  # when the job began to send it
     end: str | None = None  # why it returns to Drafts; empty if the user has cancelled it
+    end_wording: Wording | None = None
 
 
 _PLANS: Final = MAILBOX_ROWS.columns(
@@ -92,7 +90,7 @@ class NotScheduled(PennCloudError):
     """The message has no plan."""
 
     def __init__(self) -> None:
-        super().__init__("this message is not scheduled any more")
+        super().__init__(tr("this message is not scheduled any more"))
 
 
 @frozen
@@ -127,9 +125,11 @@ class Scheduling:
         if await self._outbox.was_sent(user, token):
             return False
         if send_at > environment.now() + MAX_AHEAD_S:
-            raise InvalidMessage("a message can be scheduled at most a year ahead")
+            raise InvalidMessage(tr("a message can be scheduled at most a year ahead"))
         if len(await mailbox.row.keys(_PLANS)) >= MAX_SCHEDULED:
-            raise InvalidMessage(f"you can have at most {MAX_SCHEDULED} scheduled messages")
+            raise InvalidMessage(
+                tr("you can have at most {limit} scheduled messages", limit=MAX_SCHEDULED)
+            )
         message = await self._sending.addressed(user, sender, recipients, message)
         await self._outbox.check_recipients(user, recipients.addresses)
         message_id = f"<{environment.entropy(16).hex()}@{self._common.cluster.domain}>"
@@ -219,7 +219,8 @@ class Scheduling:
     async def _end(self, mailbox: Mailbox[Manage], id_: str, reason: str) -> None:
         slot = await mailbox.row.read(_PLANS[id_])
         if slot.value is not None and slot.value.end is None:
-            await mailbox.row.even_if_closed.mutate(slot.replace(replace(slot.value, end=reason)))
+            ended = replace(slot.value, end=str(reason), end_wording=wording_of(reason))
+            await mailbox.row.even_if_closed.mutate(slot.replace(ended))
 
     # -- the job ---------------------------------------------------------------------------------
 
@@ -293,7 +294,7 @@ class Scheduling:
                 try:
                     await self._send(mailbox, id_, plan)
                 except REFUSALS as error:
-                    return await self._fail(mailbox, message, str(error))
+                    return await self._fail(mailbox, message, message_of(error))
                 await mailbox.editor.delete(message.folder, [message.uid])
         await mailbox.row.even_if_closed.delete(_PLANS[id_])
         return True
@@ -317,10 +318,18 @@ class Scheduling:
         await mailbox.editor.move(message.folder, [message.uid], DRAFTS, rewrite=rewrite)
 
     async def _tell(self, user: str, entry: Entry, plan: _Plan) -> None:
-        subject = entry.subject or "(no subject)"
-        text = _NOTICE.format(subject=subject, recipients=_some(plan.recipients), reason=plan.end)
+        subject = entry.subject or tr("(no subject)")
+        text = tr(
+            "The cloud has stopped your scheduled message “{subject}” to {recipients}.\n\n"
+            "The reason: {reason}.\n\nThe message is in your folder Drafts.\n",
+            subject=subject,
+            recipients=_some(plan.recipients),
+            reason=plan.end_wording or plan.end,
+        )
         address = f"{user}@{self._common.cluster.domain}"
-        await self._notices.send(address, f"Not sent: {subject}", text, _token(entry.id))
+        await self._notices.send(
+            address, tr("Not sent: {subject}", subject=subject), text, _token(entry.id)
+        )
 
 
 def _token(id_: str) -> str:

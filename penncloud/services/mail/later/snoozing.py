@@ -16,6 +16,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.notifications import PUSH
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.bulk_changes import BulkChange
@@ -64,7 +65,12 @@ async def snooze(
     target_id, jobs = target.folder.id, mailbox.row.jobs
     added = sum(len(uids) for folder_id, uids in chosen.items() if folder_id != target_id)
     if added and target.messages + added > MAX_SNOOZED:
-        raise CannotSnooze(f"a mailbox can have at most {MAX_SNOOZED:,} snoozed messages")
+        raise CannotSnooze(
+            tr(
+                "a mailbox can have at most {limit} snoozed messages",
+                limit=Number(MAX_SNOOZED, has_commas=True),
+            )
+        )
     operation, count = mailbox.environment.entropy(16).hex(), 0
     await jobs.expect_change(LATER, mailbox.name)
     for folder_id, uids in chosen.items():
@@ -89,7 +95,7 @@ async def _by_folder(
         ):
             chosen[folder_id].append(uid)
     if not chosen:
-        raise CannotSnooze("only received messages can be snoozed")
+        raise CannotSnooze(tr("only received messages can be snoozed"))
     span = range(0 if conversations is None else conversations + 1)
     return {id_: await with_threads(mailbox, id_, uids, span) for id_, uids in chosen.items()}
 

@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import MARK, TEXT, json_of
 from penncloud.services.base.rights import Edit
@@ -95,8 +96,14 @@ class MailTransfer:
             names.update(accumulate(levels, lambda parent, name: parent + SEPARATOR + name))
         if len(names) > MAX_FOLDERS:
             raise BadFolder(
-                f"with those of {self._leaver.name}, {heir.name} would have {len(names):,} mail folders,"
-                f" but a mailbox can have at most {MAX_FOLDERS:,}; choose another heir"
+                tr(
+                    "with those of {leaver}, {heir} would have {number} mail folders, but a mailbox can "
+                    "have at most {limit}; choose another heir",
+                    leaver=self._leaver.name,
+                    heir=heir.name,
+                    number=Number(len(names), has_commas=True),
+                    limit=Number(MAX_FOLDERS, has_commas=True),
+                )
             )
 
     async def run(self) -> None:

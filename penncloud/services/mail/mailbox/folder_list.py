@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import INTEGER, MARK, Column, Slot
 from penncloud.services.base.rights import Edit
@@ -135,7 +136,7 @@ class FolderList:
             return []
         stored = await self._stored()
         if not find_folder(stored.value or [], folder_id).is_selectable:
-            raise NoSuchFolder("this folder cannot contain messages")
+            raise NoSuchFolder(tr("this folder cannot contain messages"))
         return [stored.if_unchanged()]
 
     async def invalidate_uids(self) -> None:

@@ -11,6 +11,7 @@ from typing import Final, Literal
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 
 # Special use of a folder (RFC 6154).
 Role = Literal["", "inbox", "drafts", "sent", "archive", "junk", "trash"]
@@ -93,7 +94,7 @@ def find_folder(folders: Sequence[Folder], folder_id: str) -> Folder:
     for folder in folders:
         if folder.id == folder_id:
             return folder
-    raise NoSuchFolder("this folder does not exist")
+    raise NoSuchFolder(tr("this folder does not exist"))
 
 
 def add_folder(folders: Sequence[Folder], folder: Folder) -> list[Folder]:
@@ -117,7 +118,7 @@ def _with_parents(folders: Sequence[Folder], folder: Folder) -> list[Folder]:
             parent = msgspec.structs.replace(folder, id=new_id, name=name)
             found.append(_without_messages(parent))
     if len(found) > MAX_FOLDERS:
-        raise BadFolder(f"a mailbox can have at most {MAX_FOLDERS} folders")
+        raise BadFolder(tr("a mailbox can have at most {limit} folders", limit=MAX_FOLDERS))
     return found
 
 
@@ -132,10 +133,10 @@ def rename_folder(folders: Sequence[Folder], folder_id: str, name: str) -> list[
     """
     renamed = find_folder(folders, folder_id)
     if renamed.role:
-        raise BadFolder(f"{renamed.name} cannot be renamed")
+        raise BadFolder(tr("{name} cannot be renamed", name=renamed.name))
     inside = renamed.name + SEPARATOR
     if name.startswith(inside):
-        raise BadFolder("a folder cannot be moved into itself")
+        raise BadFolder(tr("a folder cannot be moved into itself"))
     others = [each for each in folders if each.id != folder_id and not each.name.startswith(inside)]
     new_names = {
         each.id: name + each.name.removeprefix(renamed.name)
@@ -153,11 +154,15 @@ def rename_folder(folders: Sequence[Folder], folder_id: str, name: str) -> list[
 def _check_name(folders: Sequence[Folder], name: str) -> None:
     if len(name) > MAX_NAME_CHARS or not _NAME.fullmatch(name):
         raise BadFolder(
-            f"the name of a folder has 1 to {MAX_NAME_CHARS} characters, without control characters,"
-            f" and with a name before and after each {SEPARATOR}"
+            tr(
+                "the name of a folder has 1 to {limit} characters, without control characters, and "
+                "with a name before and after each {separator}",
+                limit=MAX_NAME_CHARS,
+                separator=SEPARATOR,
+            )
         )
     if any(same_name(each.name, name) for each in folders):
-        raise FolderExists(f"the folder “{name}” already exists")
+        raise FolderExists(tr("the folder “{name}” already exists", name=name))
 
 
 def unused_name(name: str, taken: Container[str]) -> str:
@@ -184,11 +189,11 @@ def remove_folder(folders: Sequence[Folder], folder_id: str) -> list[Folder]:
     """
     removed = find_folder(folders, folder_id)
     if removed.role:
-        raise BadFolder(f"{removed.name} cannot be deleted")
+        raise BadFolder(tr("{name} cannot be deleted", name=removed.name))
     others = [each for each in folders if each.id != folder_id]
     if not any(each.name.startswith(removed.name + SEPARATOR) for each in others):
         return others
     if not removed.is_selectable:
-        raise HasChildren(f"the folder {removed.name} contains other folders")
+        raise HasChildren(tr("the folder {name} contains other folders", name=removed.name))
     # With a new id, because the messages of the old one are deleted later.
     return [*others, _without_messages(msgspec.structs.replace(removed, id=f"{removed.id}-0"))]

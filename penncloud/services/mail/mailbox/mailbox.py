@@ -10,6 +10,7 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Columns, Loaded, LogExpired
 from penncloud.services.base.rights import Checked, Edit, Manage
 from penncloud.services.mail.mailbox.additions import Additions, NewEntry
@@ -306,7 +307,7 @@ class Mailbox(Generic[Checked]):
         """Return a message. Raises NoSuchEntry."""
         stored = await self.row.get(MESSAGES[folder_id, uid])
         if stored is None:
-            raise NoSuchEntry("this message has been deleted")
+            raise NoSuchEntry(tr("this message has been deleted"))
         return _message(folder_id, uid, stored)
 
     async def get_many(self, folder_id: str, uids: Sequence[int]) -> list[MailboxMessage]:

@@ -17,6 +17,7 @@ from urllib.parse import quote
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.message.headers import parse_parameters
 from penncloud.services.mail.message.mime import Part
@@ -213,7 +214,7 @@ def headers(message: OutgoingMessage) -> list[bytes]:
 def checked(value: str) -> str:
     """Return the value, or raise BadHeader if it is not allowed in a header."""
     if any(ord(char) < 32 or ord(char) == 127 for char in value if char != "\t"):
-        raise BadHeader("header fields cannot contain line breaks or control characters")
+        raise BadHeader(tr("header fields cannot contain line breaks or control characters"))
     return value
 
 

@@ -41,7 +41,12 @@ _COLOUR = re.compile(r"(?i)(?:color|background(?:-[a-z]++)?+)\s*+[:=]|<style")
 # How mail programs mark the message to which somebody replies.
 _QUOTE = re.compile(r'<(?:(blockquote)\b|(div) class="gmail_quote)')
 # Programs use the same mark for forwarded messages, which are not trimmed.
-_FORWARDED = re.compile(r"(?i)-----? ?forwarded message|begin forwarded message")
+_FORWARDED = re.compile(
+    r"(?i)-----? ?(?:forwarded message|weitergeleitete nachricht|message transféré|mensaje reenviado|已?转发)"
+    r"|begin forwarded message|-{10} [^-<>]{2,60} -{10}"
+)
+# Opens a folded quote. Pages replace it with a translation.
+QUOTE_SUMMARY = '<summary title="Show quoted text">•••</summary>'
 _TAGS_AND_SPACE = re.compile(r"(?:\s++|&nbsp;|<[^>]*+>)*+")
 
 
@@ -236,8 +241,7 @@ def _fold_quote(body: str) -> str:
     if _FORWARDED.search(body, max(0, start.start() - 500), start.start() + 2000):
         return body
     quote = body[start.start() : end]
-    summary = '<summary title="Show quoted text">•••</summary>'
-    return f"{body[: start.start()]}<details>{summary}{quote}</details>{body[end:]}"
+    return f"{body[: start.start()]}<details>{QUOTE_SUMMARY}{quote}</details>{body[end:]}"
 
 
 def as_text(source: str, at_most: int = MAX_HTML_CHARS) -> str:

@@ -9,6 +9,8 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr, trc, trn
+from penncloud.platform.i18n.formats import date_text
 from penncloud.services.formats.zone_names import find_named_zone, guess_zone
 from penncloud.services.mail.message.contents import Contents
 from penncloud.services.mail.message.headers import clean_text
@@ -25,12 +27,11 @@ _DURATION: Final = re.compile(
 # Other years are mistakes, and some cannot be converted to other time zones.
 _YEARS: Final = range(1900, 3000)
 _KINDS: Final = {
-    "REQUEST": "Invitation",
-    "CANCEL": "Canceled event",
-    "REPLY": "Reply to an invitation",
-    "COUNTER": "Proposed change",
+    "REQUEST": tr("Invitation"),
+    "CANCEL": tr("Canceled event"),
+    "REPLY": trc("noun", "Reply to an invitation"),
+    "COUNTER": tr("Proposed change"),
 }
-_FREQUENCIES: Final = {"DAILY": "day", "WEEKLY": "week", "MONTHLY": "month", "YEARLY": "year"}
 
 
 @frozen
@@ -53,15 +54,16 @@ class EventTime:
 
     def __str__(self) -> str:
         if not isinstance(self.value, datetime):
-            return f"{self.value:%a, %d %b %Y}"
-        return f"{self.value:%a, %d %b %Y, %H:%M} {self.zone}".rstrip()
+            return date_text(self.value, "yMMMEd") or f"{self.value:%a, %d %b %Y}"
+        text = date_text(self.value, "yMMMEdjm") or f"{self.value:%a, %d %b %Y, %H:%M}"
+        return f"{text} {self.zone}".rstrip()
 
 
 @frozen
 class Invitation:
     """An invitation to an event. For an event of several whole days, `end` is the last day."""
 
-    kind: str  # for example "Invitation"
+    kind: str  # for example tr("Invitation")
     title: str
     start: EventTime
     end: EventTime | None
@@ -101,7 +103,7 @@ def parse_invitation(text: str) -> Invitation | None:
         return None
     organizer_parameters, organizer = event.get("ORGANIZER", ({}, ""))
     return Invitation(
-        kind=_KINDS.get(method, "Event"),
+        kind=_KINDS.get(method, tr("Event")),
         title=_text(event, "SUMMARY"),
         start=start,
         end=_end(event, start),
@@ -167,8 +169,13 @@ def _end(event: Mapping[str, tuple[Mapping[str, str], str]], start: EventTime) -
 
 def _repeats(rule: str) -> str:
     parts = dict(part.split("=", 1) for part in rule.upper().split(";") if "=" in part)
-    unit = _FREQUENCIES.get(parts.get("FREQ", ""))
     interval = parts.get("INTERVAL", "1")
-    if unit is None or not re.fullmatch("[0-9]{1,3}", interval):
+    if not re.fullmatch("[0-9]{1,3}", interval):
         return ""
-    return f"every {unit}" if int(interval) == 1 else f"every {int(interval)} {unit}s"
+    count = int(interval)
+    return {
+        "DAILY": trn("every day", "every {count} days", count),
+        "WEEKLY": trn("every week", "every {count} weeks", count),
+        "MONTHLY": trn("every month", "every {count} months", count),
+        "YEARLY": trn("every year", "every {count} years", count),
+    }.get(parts.get("FREQ", ""), "")

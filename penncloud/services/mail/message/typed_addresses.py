@@ -25,6 +25,7 @@ from urllib.parse import unquote
 
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import NamedAddress, comparable
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.message.headers import decode_text
@@ -45,12 +46,14 @@ _ASCII: Final = {
     **{code: chr(code - 0xFEE0) for code in range(0xFF01, 0xFF5F)},  # full width
     **dict.fromkeys(map(ord, "\u3001\uff64\u060c\ufe50"), ","),
     **dict.fromkeys(map(ord, "\u061b\u037e\ufe54"), ";"),
-    **dict.fromkeys(map(ord, "\u201c\u201d\u201e\u201f\xab\xbb"), '"'),
+    **dict.fromkeys(map(ord, "\u201c\u201d\u201e\u201f\xab\xbb\u300c\u300d\u300e\u300f"), '"'),
     **dict.fromkeys(map(ord, "\u2018\u2019\u201a"), "'"),
     **dict.fromkeys(map(ord, "\u2010\u2011"), "-"),
     **dict.fromkeys(map(ord, "\u3002\uff61"), "."),
-    **dict.fromkeys(map(ord, "\u2039\u3008\u27e8"), "<"),
-    **dict.fromkeys(map(ord, "\u203a\u3009\u27e9"), ">"),
+    **dict.fromkeys(map(ord, "\u2039\u3008\u300a\u27e8"), "<"),
+    **dict.fromkeys(map(ord, "\u203a\u3009\u300b\u27e9"), ">"),
+    0x3010: "[",
+    0x3011: "]",
     0xFE6B: "@",
 }
 _LINE_BREAKS: Final = re.compile(r"[\n\r\v\f\x85\u2028\u2029]+")
@@ -72,7 +75,9 @@ _TOKEN: Final = re.compile(
 )
 # Bullets and numbers of lists, and words between two addresses.
 _FILLER: Final = re.compile(r"[-*\u2022\u00b7\u2013\u2014&+/|.]+|[0-9]{1,3}[.)]|and|und")
-_FIELD_NAME: Final = re.compile(r"(?i)(?:to|cc|bcc|from|reply-to|subject):")
+_FIELD_NAME: Final = re.compile(
+    r"(?i)(?:to|cc|bcc|from|reply-to|subject|cci|cco|betreff|objet|asunto|收件人|发件人|抄送|密送|主题):"
+)
 _HEADING: Final = re.compile(r"(?i)e-?mail(?:[ -]address(?:es)?|[ -]?adresse)?")
 _PLAIN_NAME: Final = re.compile(r"[^\W\d_]+(?:[ '-][^\W_]+)*")
 
@@ -117,7 +122,9 @@ _Context = Literal["alone", "list"]
 def read_typed(text: str, max_bytes: int = MAX_TYPED_BYTES) -> TypedAddresses:
     """Return the recipients in a field. Accepts any text."""
     if len(text.encode("utf-8", "replace")) > max_bytes:
-        question = Question("the list of recipients is too long; divide it among several messages")
+        question = Question(
+            tr("the list of recipients is too long; divide it among several messages")
+        )
         return TypedAddresses((), (question,))
     reader = _Reader()
     reader.read(list(_tokens(one_line(text))))
@@ -343,15 +350,29 @@ class _Reader:
         for index, token in enumerate(tokens):
             following = tokens[index + 1] if index + 1 < len(tokens) else None
             if token.kind == "label":
-                if index and _FIELD_NAME.fullmatch(token.value):
-                    self._ask(f"“{token.value}” begins another field; paste each field on its own")
+                # French has a space before the colon.
+                is_spaced = index > 1 and token.value == ":"
+                label = f"{tokens[index - 1].value}:" if is_spaced else token.value
+                if index and _FIELD_NAME.fullmatch(label):
+                    self._ask(
+                        tr(
+                            "“{label}” begins another field; paste each field on its own",
+                            label=label,
+                        )
+                    )
                 elif following is None or following.typed in (",", ";"):
-                    self._ask(f"no address follows “{token.value}”; add one, or remove it")
+                    self._ask(
+                        tr("no address follows “{label}”; add one, or remove it", label=token.value)
+                    )
                 while kept and kept[-1].kind in ("word", "quoted"):
                     kept.pop()
             elif token.kind == "stray":
                 self._ask(
-                    f"“{_typed(tokens[index : index + 3])}” is not clear; remove the {token.value}"
+                    tr(
+                        "“{text}” is not clear; remove the {character}",
+                        text=_typed(tokens[index : index + 3]),
+                        character=token.value,
+                    )
                 )
             elif token.kind == "word" and _FILLER.fullmatch(token.value):
                 is_in_name = kept and kept[-1].kind == "word" and following
@@ -469,11 +490,13 @@ class _Reader:
                 # `kim@x <kim@x>`: the first one is a name.
                 if comparable(previous.value) != comparable(token.value):
                     self._ask(
-                        f"“{_typed([previous, token])}” has two addresses;"
-                        " remove one, or put a comma between them"
+                        tr(
+                            "“{text}” has two addresses; remove one, or put a comma between them",
+                            text=_typed([previous, token]),
+                        )
                     )
             elif previous and name and name[0].value in ("via", "on"):
-                self._ask(f"“{_typed(piece)}” has two addresses; remove one")
+                self._ask(tr("“{text}” has two addresses; remove one", text=_typed(piece)))
             elif name:
                 self._check_name(name, token, piece)
             if not token.value:
@@ -495,8 +518,11 @@ class _Reader:
                 words[-1].value[-1],
             ):
                 self._ask(
-                    f"“{_typed(piece)}” is not clear; put commas between recipients,"
-                    " no spaces into an address, and a name in quotes"
+                    tr(
+                        "“{text}” is not clear; put commas between recipients, no spaces into an address, and"
+                        " a name in quotes",
+                        text=_typed(piece),
+                    )
                 )
             self._ask_if_local(words[-1].value, _typed(piece))
             return
@@ -509,16 +535,20 @@ class _Reader:
         self.questions.append(Question(text))
 
     def _ask_for_address(self, tokens: _Tokens, unknown_word: str = "") -> None:
-        text = (
-            f'“{_typed(tokens)}” has no mail address; write "Name" <name@example.org>,'
-            " or usernames in lower case with commas between them"
+        text = tr(
+            '“{text}” has no mail address; write "Name" <name@example.org>, or usernames in lower'
+            " case with commas between them",
+            text=_typed(tokens),
         )
         self.questions.append(Question(text, unknown_word, is_local=False))
 
     def _ask_if_local(self, word: str, place: str) -> None:
-        text = (
-            f"in “{place}”, {word} can be a user or a name; write {word.lower()} and a comma"
-            " for the user, or remove it"
+        text = tr(
+            "in “{text}”, {word} can be a user or a name; write {username} and a comma for the "
+            "user, or remove it",
+            text=place,
+            word=word,
+            username=word.lower(),
         )
         self.questions.append(Question(text, word.lower()))
 
@@ -526,9 +556,13 @@ class _Reader:
         word, name, address = _name(before), _name(piece[:at]), piece[at].value
         one = NamedAddress(f"{word}, {name}" if name else word, address)
         two = [NamedAddress(name, address), NamedAddress("", word.lower())]
-        text = (
-            f"is “{word}, {_typed(piece[: at + 1])}” one recipient or two?"
-            f" For one, write {as_typed([one])}. For two, write {as_typed(two)}"
+        text = tr(
+            "is “{word}, {rest}” one recipient or two? For one, write {as_one}. For two, write "
+            "{as_two}",
+            word=word,
+            rest=_typed(piece[: at + 1]),
+            as_one=as_typed([one]),
+            as_two=as_typed(two),
         )
         self.questions.append(Question(text, word.lower(), is_local))
 

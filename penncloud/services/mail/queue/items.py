@@ -32,6 +32,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.idempotency import DAY_AND_ID, day_of, days_with_marks
 from penncloud.services.base.records import MARK, TEXT, Column, Row, RowKind, hex_digits, json_of
 from penncloud.services.mail.storage.tombstones import (
@@ -135,7 +136,10 @@ class Item(msgspec.Struct, frozen=True):
     def recipients_text(self) -> str:
         """The first recipient and the number of the others."""
         more = len(self.recipients) - 1
-        return self.recipients[0].address + (f" and {more} more" if more else "")
+        first = self.recipients[0].address
+        if not more:
+            return first
+        return trn("{address} and {count} more", "{address} and {count} more", more, address=first)
 
     @property
     def envelope_text(self) -> str:
@@ -328,7 +332,7 @@ class Queue:
 
         def change(item: Item) -> Item:
             if item.is_held:
-                raise NotChanged("the message is on hold; release it first")
+                raise NotChanged(tr("the message is on hold; release it first"))
             return msgspec.structs.replace(item, due=self._environment.now())
 
         return await self._change_idle(item_id, change)
@@ -344,7 +348,7 @@ class Queue:
 
         def change(item: Item) -> Item:
             if not item.is_held:
-                raise NotChanged("the message is not on hold")
+                raise NotChanged(tr("the message is not on hold"))
             return msgspec.structs.replace(item, is_held=False, due=self._environment.now())
 
         return await self._change_idle(item_id, change)
@@ -380,7 +384,10 @@ class Queue:
                     leased_version, leased_since = found.version, self._monotonic()
                 if found.version != leased_version:
                     raise NotChanged(
-                        f"the server {item.lease.node} is sending the message now; try again in a few minutes"
+                        tr(
+                            "the server {server} is sending the message now; try again in a few minutes",
+                            server=item.lease.node,
+                        )
                     )
                 if self._monotonic() < leased_since + LEASE_S:
                     await deferLater(self._environment.reactor, 1.0)
@@ -389,7 +396,7 @@ class Queue:
             with contextlib.suppress(Conflict):
                 await row.mutate([found.if_unchanged(), *_unlist(item), *_puts(changed)])
                 return changed
-        raise NotChanged("the message is not in the queue")
+        raise NotChanged(tr("the message is not in the queue"))
 
     async def all(self) -> AsyncIterator[Item]:
         """Yield all items of the queue."""

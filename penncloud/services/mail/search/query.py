@@ -15,6 +15,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import msgspec
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.text_index.dates import BadDate, parse_period, time_ago
 from penncloud.services.base.text_index.query import MAX_CHARS, MAX_WORDS, QUOTES, BadQuery
 from penncloud.services.base.text_index.words import is_punctuation, parse_phrase
@@ -72,15 +73,18 @@ _IS: Final[Mapping[str, Condition]] = {
 _BRACKETS: Final[Mapping[str, str]] = {"(": ")", "\uff08": "\uff09", "{": "}"}
 _SPACES: Final = re.compile(r"\s*")
 _MINUS: Final = re.compile(r"[-\u2013\u2212\uff0d](?![-\s\d]|\Z)")
-_OR: Final = re.compile(r"(?:OR|\|\|?)(?![^\s(\"\u201c])")
-_AND: Final = re.compile(r"(?:AND|&&)(?![^\s(\"\u201c])")
-_NOT: Final = re.compile(r"NOT(?=[\s(\"\u201c])")
+_OPENING: Final = "\uff08" + "".join(QUOTES)
+_OR: Final = re.compile(rf"(?:OR|[|\uff5c]{{1,2}})(?![^\s({_OPENING}])")
+_AND: Final = re.compile(rf"(?:AND|&&)(?![^\s({_OPENING}])")
+_NOT: Final = re.compile(rf"NOT(?=[\s({_OPENING}])")
 _OPERATOR: Final = re.compile(r"([^\W\d][\w-]*)[:\uff1a]")
 # A word with a colon that was probably meant as an operator, unlike "Re:", "http://x" and "std::map".
-_UNKNOWN: Final = re.compile(r"(?!mailto:|tel:|urn:)([a-z][a-z_-]+):[^/\\:\s]", re.IGNORECASE)
+_UNKNOWN: Final = re.compile(
+    r"(?!mailto:|tel:|urn:)([a-z][a-z_-]+)[:\uff1a][^/\\:\s]", re.IGNORECASE
+)
 _ME: Final = re.compile(r"\bme\b", re.IGNORECASE)
-_SIZE: Final = re.compile(r"(\d{1,15})(?:[.,](\d\d?))? ?(?:([kmg])i?)?(?:b|bytes?)?")
-_SIZE_UNIT: Final = re.compile(r"\s+([kmg]i?b|bytes)(?!\w)", re.IGNORECASE)
+_SIZE: Final = re.compile(r"(\d{1,15})(?:[.,](\d\d?))? ?(?:([kmg])i?)?(?:[bo]|bytes?)?")
+_SIZE_UNIT: Final = re.compile(r"\s+([kmg]i?[bo]|bytes)(?!\w)", re.IGNORECASE)
 
 
 class Circumstances(msgspec.Struct, frozen=True):
@@ -110,12 +114,12 @@ def mentions_me(text: str) -> bool:
 def parse_query(text: str, circumstances: Circumstances | None = None) -> Query:
     """Parse a search. The last word also matches longer words, unless a space follows. Raises BadQuery."""
     if len(text) > MAX_CHARS:
-        raise BadQuery(f"A search can have at most {MAX_CHARS} characters.")
+        raise BadQuery(tr("A search can have at most {limit} characters.", limit=MAX_CHARS))
     parser = _Parser(text, circumstances or Circumstances())
     try:
         conditions = parser.sequence(_Scope())
     except BadDate as error:
-        raise BadQuery(str(error)) from error
+        raise BadQuery(message_of(error)) from error
     if not conditions and not parser.has_operator:
         # It has nothing but syntax, such as "OR" or "(".
         phrase = parse_phrase(text)
@@ -173,7 +177,7 @@ class _Parser:
 
     def _condition(self, scope: _Scope) -> Condition | None:
         if scope.depth > _MAX_DEPTH:
-            raise BadQuery("This search has too many parentheses or negations.")
+            raise BadQuery(tr("This search has too many parentheses or negations."))
         if self._is_at_end(scope):
             return None
         operator, closing, is_negated = scope.operator, scope.closing, scope.is_negated
@@ -205,7 +209,10 @@ class _Parser:
         self._count += 1
         if self._count > MAX_WORDS:
             raise BadQuery(
-                f"A search can have at most {MAX_WORDS} words. Put a longer text in quotes."
+                tr(
+                    "A search can have at most {limit} words. Put a longer text in quotes.",
+                    limit=MAX_WORDS,
+                )
             )
         is_quoted = self._text[self._at] in QUOTES
         value, is_open = self._quoted() if is_quoted else self._word(scope)
@@ -220,7 +227,11 @@ class _Parser:
         if not is_quoted:
             if not scope.operator and (unknown := _UNKNOWN.match(value)):
                 self.notes.append(
-                    f"“{unknown[1]}:” is not an operator, so “{value}” was searched as text."
+                    tr(
+                        "“{word}:” is not an operator, so “{text}” was searched as text.",
+                        word=unknown[1],
+                        text=value,
+                    )
                 )
             if value[0] == "+" and value[1:2].isalpha():
                 value, is_prefix = value[1:], False
@@ -268,10 +279,12 @@ class _Parser:
             return _date_limit(operator, *parse_period(folded, self._zone(), now_s))
         if operator == "is":
             if folded not in _IS:
-                raise BadQuery(f"After “is:”, enter one of: {', '.join(_IS)}.")
+                raise BadQuery(tr("After “is:”, enter one of: {states}.", states=", ".join(_IS)))
             return _IS[folded]
         if folded not in ("attachment", "attachments"):
-            raise BadQuery("After “has:”, enter “attachment”. “filename:pdf” finds a kind of file.")
+            raise BadQuery(
+                tr("After “has:”, enter “attachment”. “filename:pdf” finds a kind of file.")
+            )
         return HasAttachment()
 
     def _zone(self) -> tzinfo:
@@ -303,7 +316,13 @@ def _date_limit(operator: str, start_s: float, end_s: float) -> Condition:
 def _size_limit(operator: str, value: str) -> Condition:
     match = _SIZE.fullmatch(value)
     if match is None:
-        raise BadQuery(f"“{value}” is not a size. Enter sizes as in “{operator}:500k” or “1.5M”.")
+        raise BadQuery(
+            tr(
+                "“{value}” is not a size. Enter sizes as in “{operator}:500k” or “1.5M”.",
+                value=value,
+                operator=operator,
+            )
+        )
     size = float(f"{match[1]}.{match[2] or 0}") * 1024 ** " kmg".index(match[3] or " ")
     if operator == "smaller":
         return Limit("size", size, is_minimum=False)

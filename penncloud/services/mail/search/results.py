@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
+from penncloud.platform.i18n import Listed, tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
@@ -29,9 +30,13 @@ from penncloud.services.mail.search.searcher import MailSearch, SearchResult
 from penncloud.services.mail.sharing.shared_mailboxes import MailboxAccess, SharedMailboxes
 from penncloud.services.mail.storage.bodies import Bodies
 
-MAIL: Final = ResultKind("mail", "Mail", "mail")
-_INCOMPLETE: Final = "Mail is still being prepared for searches, so some results may be missing."
-_INTERRUPTED: Final = "This search has to read much mail, and has not reached the oldest messages."
+MAIL: Final = ResultKind("mail", tr("Mail"), "mail")
+_INCOMPLETE: Final = tr(
+    "Mail is still being prepared for searches, so some results may be missing."
+)
+_INTERRUPTED: Final = tr(
+    "This search has to read much mail, and has not reached the oldest messages."
+)
 
 
 class MailResults:
@@ -60,7 +65,7 @@ class MailResults:
             if isinstance(page, SearchResult)
         ]
         if not pages:
-            raise BadQuery(str(outcomes[0]))
+            raise next(each for each in outcomes if isinstance(each, BadQuery))
         # A mailbox whose page ends here may have messages between the older ones of the others.
         end = max((page.next for _, page in pages if page.next), default=None)
         messages = {
@@ -111,8 +116,8 @@ class MailResults:
         place = next((x.name or x.address for x in parse_address_list(entry.sender, 1)), "")
         place = people[self._colleague(message)].full_name or place
         if claimed_local_sender(entry, domains=self._common.cluster.domains):
-            place = f"Unverified sender: {entry.sender}"
+            place = tr("Unverified sender: {sender}", sender=entry.sender)
         if access.is_shared:
-            place += f" · {access.owner}"
-        title = entry.subject or "(no subject)"
+            place = Listed.of((place, access.owner), " · ")
+        title = entry.subject or tr("(no subject)")
         return Result(MAIL.name, title, url, snippet(entry.snippet, query), place, entry.date)

@@ -17,6 +17,7 @@ from typing import Final
 
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Read
@@ -30,6 +31,7 @@ from penncloud.services.base.text_index.segments import (
 from penncloud.services.base.text_index.terms import TermRange, only
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.mailbox.cells import ANSWERED, DELETED, FLAGGED, Entry
+from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox.listings import read_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage
@@ -414,8 +416,14 @@ def _named(name: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
     """Return the folders for `in:name` and those below them. Raises BadQuery."""
     wanted = _label(name)
     paths = [each.folder.name for each in folders]
+    # A folder of the user can have the name under which a standard folder is shown.
+    translated = [
+        each.folder.name
+        for each in folders
+        if (label := folder_label(each.folder)) != each.folder.name and _label(label) == wanted
+    ]
     found = (
-        [path for path in paths if path.casefold() == name.casefold()]
+        [path for path in paths if path.casefold() == name.casefold()] + translated
         or [path for path in paths if _label(path) == wanted]
         or [
             each.folder.name
@@ -425,7 +433,7 @@ def _named(name: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
         or [path for path in paths if _label(path.rpartition(SEPARATOR)[2]) == wanted]
     )
     if not found:
-        raise BadQuery(f"There is no folder “{name}”.")
+        raise BadQuery(tr("There is no folder “{name}”.", name=name))
     prefixes = tuple(path + SEPARATOR for path in found)
     return [each for each in folders if (each.folder.name + SEPARATOR).startswith(prefixes)]
 

@@ -8,6 +8,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import message_of, speaking, translate
 from penncloud.services.cooperation import Post
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, parse_address
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -100,8 +101,10 @@ class CalendarMail(Post):
 
         try:
             addresses = (parse_address(recipient.address),)
+            with speaking(await self._addresses.locale_of(addresses[0])):
+                subject, text = translate(subject), translate(text)
             submission = Submission(user, sender.address, addresses, write, keeps_copy=False)
             await self._outbox.send(token, submission)
         except _REFUSALS as error:
-            return str(error)
+            return message_of(error)
         return ""

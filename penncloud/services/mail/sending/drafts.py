@@ -13,6 +13,7 @@ from typing import Final
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.quotas import Quotas
@@ -30,7 +31,7 @@ class AlreadySent(PennCloudError):
     """The message cannot be changed any more."""
 
     def __init__(self) -> None:
-        super().__init__("the message has already been sent")
+        super().__init__(tr("the message has already been sent"))
 
 
 @frozen

@@ -26,6 +26,7 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.formats.addresses import Address, parse_address
 from penncloud.services.mail.addresses.destinations import (
     Author,
@@ -71,7 +72,12 @@ class UnknownRecipients(PennCloudError):
     """Some local addresses have no enabled account. Nothing was sent."""
 
     def __init__(self, addresses: Sequence[str]) -> None:
-        super().__init__("there is no active account with the address " + ", ".join(addresses))
+        super().__init__(
+            tr(
+                "there is no active account with the address {address}",
+                address=", ".join(addresses),
+            )
+        )
         self.addresses = list(addresses)
 
 
@@ -80,7 +86,10 @@ class MailboxesFull(PennCloudError):
 
     def __init__(self, addresses: Sequence[str]) -> None:
         super().__init__(
-            "there is no space for more mail in the mailbox of " + ", ".join(addresses)
+            tr(
+                "there is no space for more mail in the mailbox of {addresses}",
+                addresses=", ".join(addresses),
+            )
         )
 
 
@@ -89,7 +98,8 @@ class TooLarge(PennCloudError):
 
     def __init__(self, max_bytes: int) -> None:
         most_mb = round(max_attachment_bytes(max_bytes) / 1e6, 1)
-        super().__init__(f"the attachments are larger than {most_mb:g} MB")
+        size = Number(most_mb, len(f"{most_mb:g}".partition(".")[2]))
+        super().__init__(tr("the attachments are larger than {size} MB", size=size))
 
 
 @frozen
@@ -171,7 +181,9 @@ class Outbox:
             )
         )
         if not 0 < len(addresses) <= MAX_RECIPIENTS:
-            raise TooManyRecipients(f"a message has 1 to {MAX_RECIPIENTS} recipients")
+            raise TooManyRecipients(
+                tr("a message has 1 to {limit} recipients", limit=MAX_RECIPIENTS)
+            )
         return addresses
 
     async def begin(
@@ -449,7 +461,9 @@ class Outbox:
         if full:
             raise MailboxesFull(full)
         if len({address.domain for address in external}) > MAX_DOMAINS:
-            raise TooManyRecipients(f"a message goes to at most {MAX_DOMAINS} domains")
+            raise TooManyRecipients(
+                tr("a message goes to at most {limit} domains", limit=MAX_DOMAINS)
+            )
         return local, external
 
 

@@ -9,6 +9,7 @@ from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import Address, BadAddress, NamedAddress, parse_address
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import MembersOnly
@@ -111,7 +112,9 @@ class Sending:
         try:
             address = parse_address(typed)
         except BadAddress as error:
-            raise InvalidMessage(f"“{typed}” is not a mail address: {error}") from error
+            raise InvalidMessage(
+                tr("“{address}” is not a mail address: {error}", address=typed, error=error)
+            ) from error
         if not await self._addresses.can_send_from(user, address):
-            raise ForeignSender(f"you cannot send mail from {typed}")
+            raise ForeignSender(tr("you cannot send mail from {address}", address=typed))
         return str(address)

@@ -9,6 +9,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.formats.addresses import Address, NamedAddress, parse_address
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox.additions import NewEntry
@@ -42,10 +43,12 @@ class VacationReplies:
                 ):
                     continue
                 name = await self._names.get(user)
+                with speaking(await self._local_delivery.addresses.locale_of(recipient)):
+                    subject = translate(tr("Automatic reply: {subject}", subject=summary.subject))
                 reply = OutgoingMessage(
                     sender=NamedAddress(name, f"{user}@{domain}"),
                     to=(NamedAddress("", str(recipient)),),
-                    subject=f"Automatic reply: {summary.subject}",
+                    subject=subject,
                     text=vacation.text,
                     date=self._environment.now(),
                     message_id=f"<{self._environment.entropy(16).hex()}@{domain}>",

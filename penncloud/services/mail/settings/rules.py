@@ -11,6 +11,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import Address, BadAddress, comparable, parse_address
@@ -136,10 +137,10 @@ class Rules:
                 found = (one.id for one in folders if same_name(one.name, each.move_to))
                 folder_id = next(found, None) if each.move_to else ""
                 if folder_id is None:
-                    raise BadRule(f"there is no folder “{each.move_to}”")
+                    raise BadRule(tr("there is no folder “{name}”", name=each.move_to))
                 filters.append(await self.build_filter(mailbox, each, folder_id))
             except BadRule as error:
-                raise BadRule(f"filter {number}: {error}") from error
+                raise BadRule(tr("filter {number}: {error}", number=number, error=error)) from error
         await self.change_filters(actor, mailbox, lambda _: filters, requester)
 
     async def build_filter(
@@ -150,15 +151,15 @@ class Rules:
             Condition(each.field, each.text.strip(), each.test) for each in given.conditions
         ]
         if len(conditions) > MAX_CONDITIONS:
-            raise BadRule(f"a filter can have at most {MAX_CONDITIONS} conditions")
+            raise BadRule(tr("a filter can have at most {limit} conditions", limit=MAX_CONDITIONS))
         if not conditions or not all(0 < len(each.text) <= MAX_FILTER_CHARS for each in conditions):
-            raise BadRule(f"enter a text of up to {MAX_FILTER_CHARS} characters")
+            raise BadRule(tr("enter a text of up to {limit} characters", limit=MAX_FILTER_CHARS))
         if not (
             folder_id or given.mark_read or given.star or any(map(str.strip, given.forward_to))
         ):
-            raise BadRule("choose what the filter does, for example a folder")
+            raise BadRule(tr("choose what the filter does, for example a folder"))
         if folder_id and all(each.id != folder_id for each in await self._folders(mailbox)):
-            raise BadRule("this folder does not exist")
+            raise BadRule(tr("this folder does not exist"))
         first, *further = conditions
         built = Filter(
             first.field,
@@ -208,10 +209,13 @@ class Rules:
             nonlocal old, new
             old, new = stored, change(stored)
             if len(new.filters) > MAX_FILTERS:
-                raise BadRule(f"there can be at most {MAX_FILTERS} filters")
+                raise BadRule(tr("there can be at most {limit} filters", limit=MAX_FILTERS))
             if len(new.forwarding_targets) > MAX_FORWARDS:
                 raise BadRule(
-                    f"forwarding and filters together can have at most {MAX_FORWARDS} addresses"
+                    tr(
+                        "forwarding and filters together can have at most {limit} addresses",
+                        limit=MAX_FORWARDS,
+                    )
                 )
             return new
 
@@ -238,7 +242,7 @@ class Rules:
                     actor, action, f"{owner} to {', '.join(sorted(changed))}"
                 )
         for address in sorted(added):
-            title = f"Your mail is forwarded to {address}"
+            title = tr("Your mail is forwarded to {address}", address=address)
             await self._common.ways_in.announce(owner, title, "/mail/settings#forwarding")
 
     async def _addresses(self, owner: str, typed: Sequence[str]) -> tuple[str, ...]:
@@ -246,12 +250,16 @@ class Rules:
         try:
             names = [name for each in typed for name in user_names(each, ())]
         except AmbiguousNames as error:
-            raise BadRule(str(error)) from error
+            raise BadRule(message_of(error)) from error
         # A member could use it to get the group's mail after leaving.
         if names and not await self._common.accounts.exists(owner):
-            raise BadRule("the mailbox of a group cannot forward; a group can have outside members")
+            raise BadRule(
+                tr("the mailbox of a group cannot forward; a group can have outside members")
+            )
         if len(set(names)) > MAX_FORWARDS:
-            raise BadRule(f"mail can be forwarded to at most {MAX_FORWARDS} addresses")
+            raise BadRule(
+                tr("mail can be forwarded to at most {limit} addresses", limit=MAX_FORWARDS)
+            )
         found = [str(await self._address(owner, each)) for each in dict.fromkeys(names)]
         return tuple({comparable(each): each for each in found}.values())
 
@@ -261,12 +269,16 @@ class Rules:
             if not self._local.is_local(address):
                 return outside_address(name)
         except BadAddress as error:
-            raise BadRule(f"“{name[:100]}” is not a mail address: {error}") from error
+            raise BadRule(
+                tr("“{name}” is not a mail address: {error}", name=name[:100], error=error)
+            ) from error
         destination = await self._local.resolve(address)
         if not destination.is_active:
-            raise BadRule(f"there is no active account with the address {address}")
+            raise BadRule(
+                tr("there is no active account with the address {address}", address=address)
+            )
         if destination.owners == [owner] and not destination.outside:
-            raise BadRule(f"{address} is an address of this mailbox")
+            raise BadRule(tr("{address} is an address of this mailbox", address=address))
         return address
 
     async def _folders(self, mailbox: Mailbox[Read]) -> list[Folder]:

@@ -21,6 +21,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import Edit, Level, Read, Right, check_right
@@ -48,7 +49,7 @@ class NoSuchMailbox(PennCloudError):
     """The mailbox does not exist, or the user may not see it."""
 
     def __init__(self) -> None:
-        super().__init__("there is no such mailbox, or you are not a member of its group")
+        super().__init__(tr("there is no such mailbox, or you are not a member of its group"))
 
 
 @frozen
@@ -80,7 +81,9 @@ class MailboxAccess:
 
     def require(self, level: type[Level]) -> Mailbox[Level]:
         """Return the mailbox with a greater right. Raises NotAllowed."""
-        check_right(self.right, level, f"you can only read the mailbox of {self.owner}")
+        check_right(
+            self.right, level, tr("you can only read the mailbox of {group}", group=self.owner)
+        )
         return cast("Mailbox[Level]", self.mailbox)
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import ClassVar, Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import MARK, Layout, Row
 
 # Tombstones are kept until this time after the message was created. No writer is slower.
@@ -30,7 +31,7 @@ class MessageExpired(PennCloudError):
     retryable: ClassVar[bool] = True
 
     def __init__(self) -> None:
-        super().__init__("writing the message took too long; please send it again")
+        super().__init__(tr("writing the message took too long; please send it again"))
 
 
 async def delete_old_tombstones(row: Row, now: float) -> None:

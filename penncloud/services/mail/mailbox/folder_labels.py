@@ -1,0 +1,50 @@
+"""The names that people see and type for the standard folders. Programs keep the stored names."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from typing import Final
+
+from penncloud.platform.i18n import Locale, reader_locale, speaking, translate, trc
+from penncloud.services.formats.folding import fold
+from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, SEPARATOR, Folder
+
+# By stored name.
+_LABELS: Final = {
+    "INBOX": trc("mail folder", "Inbox"),
+    "Drafts": trc("mail folder", "Drafts"),
+    "Sent": trc("mail folder", "Sent"),
+    "Archive": trc("mail folder", "Archive"),
+    "Junk": trc("mail folder", "Junk"),
+    "Trash": trc("mail folder", "Trash"),
+    "Snoozed": trc("mail folder", "Snoozed"),
+    "Scheduled": trc("mail folder", "Scheduled"),
+}
+_DEFAULT_NAMES: Final = frozenset(DEFAULT_FOLDERS.values())
+
+
+@cache
+def _labels(language: str) -> Mapping[str, str]:
+    with speaking(Locale(language)):
+        return {name: translate(label) for name, label in _LABELS.items()}
+
+
+def folder_label(folder: Folder) -> str:
+    """Return the name to show to the present reader."""
+    labels = _labels(reader_locale.get().language)
+    if folder.role or folder.purpose:
+        return labels.get(folder.name, folder.name)
+    first, separator, rest = folder.name.partition(SEPARATOR)
+    is_translated = first in _DEFAULT_NAMES and labels[first] != _LABELS[first]
+    return labels[first] + separator + rest if is_translated else folder.name
+
+
+def stored_name(typed: str) -> str:
+    """Return the name for programs, if a path begins with the reader's translation of a default folder."""
+    first, separator, rest = typed.partition(SEPARATOR)
+    labels = _labels(reader_locale.get().language)
+    for name in DEFAULT_FOLDERS.values():
+        if labels[name] != _LABELS[name] and fold(labels[name]) == fold(first):
+            return name + separator + rest
+    return typed
