@@ -70,7 +70,7 @@ class MailAdministration:
         if is_new and address in map(str, await self._aliases.all()):
             raise BadAlias(tr("there is already an alias {address}", address=address))
         if any("@" in each for each in targets):
-            await self._migrations.require_upgrade("the outside addresses")
+            await self._migrations.require_upgrade(tr("the outside addresses"))
         await self._aliases.put(address, targets, domains)
         await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address)
 

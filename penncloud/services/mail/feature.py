@@ -8,6 +8,7 @@ from typing import Self
 
 from penncloud.platform.config import Http, Smtp
 from penncloud.platform.dns import DnsClient
+from penncloud.platform.i18n import trc
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
@@ -216,7 +217,13 @@ class MailFeature(Feature):
         await MailRestore(saved.delivery, self.delivery, restoration).run()
 
     def inheritance(self) -> Inheritance:
-        return Inheritance(given=("mail", "mail addresses"), deleted=("mail settings and filters",))
+        return Inheritance(
+            given=(
+                trc("data of a deleted account", "mail"),
+                trc("data of a deleted account", "mail addresses"),
+            ),
+            deleted=(trc("data of a deleted account", "mail settings and filters"),),
+        )
 
     async def check_transfer(self, owner: str, heir: str) -> int:
         await self._transfer(owner, heir).check()

@@ -15,6 +15,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.services.mail.authentication import wanted_records as wanted
 from penncloud.services.mail.authentication.dkim import SigningKey
@@ -160,9 +161,13 @@ class RecordChecker:
                 return await self._smart_host_advice()
         except LookupFailed:
             return []  # `check` reports it.
-        advice = [
-            f"{self._hostname} has the private address {each}, which other servers cannot reach."
-            " If DNS has another address for them, set `resolver` in [smtp] to a public name server."
+        advice: list[str] = [
+            tr(
+                "{hostname} has the private address {each}, which other servers cannot reach. If DNS "
+                "has another address for them, set `resolver` in [smtp] to a public name server.",
+                hostname=self._hostname,
+                each=each,
+            )
             for each in addresses
             if not each.is_global
         ]
@@ -170,7 +175,10 @@ class RecordChecker:
         results = [await check_sender(self._dns, str(a), "", self._hostname) for a in addresses]
         if self._hostname != self._domain and set(results) - {"pass", "temperror"}:
             advice.append(
-                f'Add the record TXT {self._hostname} "v=spf1 a -all", so that automatic replies pass SPF.'
+                tr(
+                    'Add the record TXT {hostname} "v=spf1 a -all", so that automatic replies pass SPF.',
+                    hostname=self._hostname,
+                )
             )
         return advice
 
@@ -180,8 +188,12 @@ class RecordChecker:
         if any(_OTHER_SENDERS.search(each) for each in policies):
             return []
         return [
-            f"Mail is sent through {self._smart_host}, but the SPF record of {self._domain} does not permit"
-            ' that. Add the term that the provider names, as in "v=spf1 mx include:PROVIDER -all".'
+            tr(
+                "Mail is sent through {alternative}, but the SPF record of {domain} does not permit "
+                'that. Add the term that the provider names, as in "v=spf1 mx include:PROVIDER -all".',
+                alternative=self._smart_host,
+                domain=self._domain,
+            )
         ]
 
     async def _has_public_smart_host(self) -> bool:

@@ -108,7 +108,7 @@ class Rules:
         addresses = await self._addresses(mailbox.name, typed)
         forwarding = AutoForward(addresses, keep_copy or not addresses)
         if addresses:
-            await self._common.migrations.require_upgrade("the forwarding")
+            await self._common.migrations.require_upgrade(tr("the forwarding"))
         await self._change(
             actor, mailbox, lambda old: replace(old, forwarding=forwarding), requester
         )
@@ -174,7 +174,7 @@ class Rules:
             continues=given.continues,
         )
         if not built.is_simple:
-            await self._common.migrations.require_upgrade("parts of this filter")
+            await self._common.migrations.require_upgrade(tr("parts of this filter"))
         return built
 
     async def change_filters(
