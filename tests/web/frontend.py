@@ -45,6 +45,7 @@ class _CompiledTemplates(FileSystemBytecodeCache):
         self._buckets: dict[tuple[str, str], Bucket] = {}
 
     def get_bucket(self, environment: Any, name: str, filename: Any, source: str) -> Bucket:
+        name = f"{environment.language}/{name}"
         if (name, source) not in self._buckets:
             self._buckets[name, source] = super().get_bucket(environment, name, filename, source)
         return self._buckets[name, source]

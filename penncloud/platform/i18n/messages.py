@@ -85,6 +85,9 @@ class Wording(_Value, frozen=True):
     count: int = 1
     is_sentence: bool = False
 
+    def __hash__(self) -> int:
+        return hash((self.text, frozenset(self.values.items())))
+
     def clipped(self, max_chars: int) -> Wording:
         """Return the wording with only the beginning of each long value."""
 
