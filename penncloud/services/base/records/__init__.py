@@ -33,6 +33,7 @@ from penncloud.services.base.records._columns import Column, Columns, Record, Sl
 from penncloud.services.base.records._kinds import USED, Layout, RowKind
 from penncloud.services.base.records._logs import ChangeLog, LogExpired
 from penncloud.services.base.records._rows import WHOLE_ROW, Loaded, ReadOnlyRow, Records, Row
+from penncloud.store.table import Range
 
 __all__ = [
     "BYTES",
@@ -50,6 +51,7 @@ __all__ = [
     "Layout",
     "Loaded",
     "LogExpired",
+    "Range",
     "ReadOnlyRow",
     "Record",
     "Records",

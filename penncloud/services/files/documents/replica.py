@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import Column, Loaded, Row
+from penncloud.services.base.records import Column, Loaded, Range, Row
 from penncloud.services.files.documents.rows import HEAD, LAST, LOG, Change, Head, read_snapshot
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.documents.updates import EMPTY_UPDATE, inserting_client
 from penncloud.services.files.tree.entries import NoSuchEntry
-from penncloud.store.table import PAGE_CELLS, Conflict, Range, SubOperation
+from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 
 # With more, edits wait until the file is written, or until the document is renewed.
 MAX_UNSAVED_BYTES: Final = 512 * 1024
