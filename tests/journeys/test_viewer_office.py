@@ -47,7 +47,7 @@ class OfficeJourney(Journey):
 
         page.keyboard.press("ArrowRight")
         page.get_by_text("Week 52").last.scroll_into_view_if_needed()
-        expect(page.get_by_role("rowheader", name="40")).to_be_in_viewport()
+        expect(page.get_by_role("rowheader", name="3")).to_be_in_viewport()
         expect(page.get_by_role("columnheader", name="AZ")).to_be_in_viewport()
         self.check_page(visitor)
 

@@ -40,7 +40,9 @@ class ConfinementTests(SynchronousTestCase):
             local.listen()
             arguments = how, str(folder), str(server.getsockname()[1])
             command = python_command("tests.platform.confined_child", *arguments)
-            output = subprocess.check_output(command, input=content, env=program_environment())
+            output = subprocess.check_output(
+                command, input=content, stderr=subprocess.PIPE, env=program_environment()
+            )
         return set(output.decode().split())
 
     def test_all_calls_work_without_confinement(self):

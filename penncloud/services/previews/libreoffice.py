@@ -49,6 +49,7 @@ _PDF_OPTIONS: Final = {
     "ReduceImageResolution": {"type": "boolean", "value": "true"},
     "MaxImageResolution": {"type": "long", "value": "150"},
     "Quality": {"type": "long", "value": "85"},
+    "ExportNotes": {"type": "boolean", "value": "false"},
     # The viewer does not draw the fields of forms, so their values have to be part of the page.
     "ExportFormFields": {"type": "boolean", "value": "false"},
 }
@@ -103,7 +104,7 @@ class LibreOffice:
         """Return a file as PDF. This works only once. Raises Failed, and OSError for a damaged file."""
         Path("document").write_bytes(content)
         arguments = (
-            self._programs / "soffice.bin",
+            str(self._programs / "soffice.bin"),
             f"-env:UserInstallation={(self._scratch / 'profile').as_uri()}",
             *("--headless", "--norestore", "--nolockcheck"),
             # This filter exports the documents of all components.

@@ -81,7 +81,7 @@ class Package:
                     outer = element
                 elif outer is None and element.tag in begun:
                     yield element
-            elif element is outer:
+            elif outer is not None and element is outer:
                 if element.tag in whole:
                     yield element
                 if time.process_time() > self._end_s:

@@ -171,7 +171,8 @@ def _confine_for_conversion(installation: Path) -> Callable[[bytes], bytes]:
 
 def limit_resources(kind: str = "") -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-    os.nice(10)
+    # With the lower of these priorities, a conversion would time out on a busy machine.
+    os.nice(5 if kind == "pdf" else 10)
     # If memory is low, the kernel ends this process first.
     Path("/proc/self/oom_score_adj").write_text("1000")
     quarter_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 4

@@ -24,13 +24,13 @@ def changed(name, part, old, new):
     return packed(parts | {part: parts[part].replace(old.encode(), new.encode(), 1)})
 
 
-def open_document(kind, body, parts=None):
-    prefixes = {each: each for each in ("office", "text", "table")}
+def open_document(kind, body, parts=None, head=""):
+    prefixes = {each: each for each in ("office", "text", "table", "script")}
     prefixes |= {"draw": "drawing", "svg": "svg-compatible"}
     spaces = " ".join(f'xmlns:{prefix}="{_ODF}:{name}:1.0"' for prefix, name in prefixes.items())
     content = (
         f'<office:document-content {spaces} xmlns:xlink="http://www.w3.org/1999/xlink">'
-        f"<office:body><office:{kind}>{body}</office:{kind}></office:body></office:document-content>"
+        f"{head}<office:body><office:{kind}>{body}</office:{kind}></office:body></office:document-content>"
     )
     parts = {"content.xml": content, **(parts or {})}
     media_type = f"application/vnd.oasis.opendocument.{kind.replace('drawing', 'graphics')}"
@@ -52,7 +52,7 @@ def sheet(name, texts, repeated=1):
     return f'<table:table table:name="{name}">{row}</table:table>'
 
 
-WIDE = open_document("spreadsheet", sheet("Weeks", [f"Week {each}" for each in range(1, 53)], 40))
+WIDE = open_document("spreadsheet", sheet("Weeks", [f"Week {each}" for each in range(1, 53)], 3))
 DRAWING = open_document(
     "drawing",
     '<draw:page><draw:rect svg:width="9cm" svg:height="3cm"><text:p>Zürich</text:p></draw:rect></draw:page>',

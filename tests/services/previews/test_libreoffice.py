@@ -72,7 +72,8 @@ class ConversionTests(TestCase):
         (folder / "a.png").write_bytes(image_file((50, 50)))
         with socket.create_server(("127.0.0.1", 0)) as server:
             links = "".join(
-                f'<text:section><text:section-source xlink:href="{base}/a.txt" text:filter-name="Text"/>'
+                f'<text:section text:name="{base[:4]}">'
+                f'<text:section-source xlink:href="{base}/a.txt" text:filter-name="Text"/>'
                 '<text:p/></text:section><text:p>Public<draw:frame svg:width="5cm" svg:height="5cm">'
                 f'<draw:image xlink:href="{base}/a.png"/></draw:frame></text:p>'
                 for base in (folder.as_uri(), f"http://127.0.0.1:{server.getsockname()[1]}")
@@ -93,12 +94,17 @@ class ConversionTests(TestCase):
             '<library:element library:name="Own"/></library:library>',
             "Basic/Standard/Own.xml": '<script:module xmlns:script="http://openoffice.org/2000/script"'
             ' script:name="Own" script:language="StarBasic">'
-            'Function Mark\nMark = "Executed"\nEnd Function</script:module>',
+            'Sub Mark\nThisComponent.Text.String = "Executed"\nEnd Sub</script:module>',
         }
-        cell = '<table:table-cell table:formula="=IFERROR(MARK();&quot;Refused&quot;)"/>'
-        body = f"<table:table><table:table-row>{cell}</table:table-row></table:table>"
-        text = pdf_text(await self.convert(open_document("spreadsheet", body, parts), "calc"))
-        self.assertIn("Refused", text)
+        on_load = (
+            '<office:scripts xmlns:dom="http://www.w3.org/2001/xml-events"'
+            ' xmlns:ooo="http://openoffice.org/2004/office"><office:event-listeners>'
+            '<script:event-listener script:language="ooo:script" script:event-name="dom:load"'
+            ' xlink:href="vnd.sun.star.script:Standard.Own.Mark?language=Basic&amp;location=document"/>'
+            "</office:event-listeners></office:scripts>"
+        )
+        content = open_document("text", "<text:p>Untouched</text:p>", parts, on_load)
+        self.assertEqual(pdf_text(await self.convert(content)), "Untouched")
 
     async def test_thumbnails_do_not_wait_for_conversions_which_run_one_by_one(self):
         running, directory = await self.begin()
