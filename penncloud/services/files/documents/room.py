@@ -41,6 +41,9 @@ from penncloud.store.table import Conflict, Subscription
 # The shortest and the longest time from the beginning of a round to that of the next.
 ROUND_S: Final = 0.04
 QUIET_S: Final = 5.0
+# A crowd keeps the rounds of all processes going. A keystroke waits for up to two of them.
+_CROWD: Final = 15
+_CROWD_ROUND_S: Final = 0.075
 # Larger updates are stored one at a time.
 _BATCH_BYTES: Final = 100_000
 _MIN_GENERATION_S: Final = 60.0
@@ -132,7 +135,8 @@ class Room:
             self._save_if_due(replica, etag)
             if self._presence.due_s <= self._clock.seconds():
                 await self._presence.store(replica)
-            await self._wait(began_s + ROUND_S, is_pause=True)
+            round_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
+            await self._wait(began_s + round_s, is_pause=True)
             has_updates = not replica.is_full and any(each.update for each in self.participants)
             # The round has read the row after its own write.
             has_news = self._changed_versions - {replica.appended_version}

@@ -45,7 +45,8 @@ class SaveTimes:
         due_s = self._differs_s + _FILE_CHANGED_S
         if not replica.is_saved:
             self._unsaved_s = min(self._unsaved_s, now_s)
-            due_s = min(due_s, self._edited_s + PAUSE_S, self._unsaved_s + INTERVAL_S)
+            if etag == replica.head.etag:
+                due_s = min(self._edited_s + PAUSE_S, self._unsaved_s + INTERVAL_S)
         retry_s = self._tried_s + (_WITHOUT_SPACE_S if replica.head.lacks_space else _RETRY_S)
         self.due_s = max(now_s if is_urgent else due_s + self.offset_s, retry_s)
 

@@ -211,7 +211,9 @@ class KnownIds:
 
 
 def inserting_client(update: bytes) -> int | None:
-    return next((each.client for each in _Reader(update).insertions(1, _MAX_NUMBER)), None)
+    reader = _Reader(update)
+    # The numbers of clients and of their insertions come first.
+    return reader.number() if reader.number() and reader.number() else None
 
 
 def in_steps(update: bytes) -> list[bytes]:

@@ -30,6 +30,18 @@ class RoomTests(DocumentCase):
             self.wait(0.5)
         self.assertIn(b"x", self.content())
 
+    def test_crowd_has_fewer_rounds(self):
+        ann, counts = self.editor("ann"), []
+        for others in (0, 15):
+            for _ in range(others):
+                self.editor("bob")
+            reads = self.table.record(READS)
+            for number in range(10):
+                ann.send("cursor", cursor=str(number))
+                self.wait(0.05)
+            counts.append(sum(x.row.startswith(b"document/") for x in reads))
+        self.assertLess(counts[1], 0.8 * counts[0])
+
     def test_too_long_edit_does_not_send_the_whole_text_to_the_others(self):
         ann, bob = self.editor("ann"), self.editor("bob")
         ann.type("x" * 10_000)
