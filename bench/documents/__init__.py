@@ -1,0 +1,1 @@
+"""The benchmark of people who write together."""
