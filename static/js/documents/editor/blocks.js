@@ -59,7 +59,11 @@ export const toggleList = (list) => (view) => {
   const { state } = view;
   const lines = selectedLines(state).filter((line) => isProse(line) && (line.list || !line.item || state.selection.main.empty));
   if (lines.every((line) => line.list === list)) {
-    return makeParagraphs(view, lines, lines.map((line) => replaceMark(state, line, "")));
+    return makeParagraphs(
+      view,
+      lines,
+      lines.map((line) => replaceMark(state, line, "")),
+    );
   }
   const changes = [];
   const counts = []; // of the items at each depth
@@ -101,9 +105,14 @@ export function nextItem(state, line) {
   const mark = markOf(line.item).replace(/\d+/, (digits) => Number(digits) + 1);
   const changes = [];
   let number = parseInt(mark, 10);
-  for (let item = line.item; (item = siblingItem(item, "nextSibling")) && parseInt(markOf(item), 10) === number; ) {
+  for (let item = line.item; (item = siblingItem(item, "nextSibling")) && parseInt(markOf(item), 10) === number;) {
     const growth = String(number + 1).length - String(number).length;
-    changes.push(setNumber(state, item, ++number), linesIn(state, item).slice(1).map((inner) => shiftLine(state, inner, growth)));
+    changes.push(
+      setNumber(state, item, ++number),
+      linesIn(state, item)
+        .slice(1)
+        .map((inner) => shiftLine(state, inner, growth)),
+    );
   }
   const indentation = state.sliceDoc(first.from, line.item.firstChild.from).replace(/[^>\s]/g, " ");
   return { marks: `${indentation}${mark} ${first.list === "tasks" ? "[ ] " : ""}`, changes };
@@ -123,7 +132,13 @@ export const indentItems = (isDeeper) => (view) => {
   }
   const columnAt = (position) => column(lineAt(state, position), position);
   const columns = (isDeeper ? columnAt(other.firstChild.to) + 1 : columnAt(other.firstChild.from)) - columnAt(item.firstChild.from);
-  const items = [item, ...lines.slice(1).filter((line) => line.list && line.depth === depth).map((line) => line.item)];
+  const items = [
+    item,
+    ...lines
+      .slice(1)
+      .filter((line) => line.list && line.depth === depth)
+      .map((line) => line.item),
+  ];
   const before = isDeeper ? other.lastChild.lastChild : other;
   const number = before?.parent.name === "OrderedList" ? itemNumber(state, before) + 1 : 1;
   const changes = items.map((each, index) => [
@@ -171,14 +186,20 @@ export function toggleCodeBlock(view) {
   const [first, last] = [lines[0], lines.at(-1)];
   if (first.block?.name === "FencedCode") {
     const [open, close] = first.block.getChildren("CodeMark").map((mark) => lineAt(state, mark.from));
-    const changes = [{ from: open.start, to: lineAfter(state, open)?.start ?? open.to }, close ? { from: close.from - 1, to: close.to } : []];
+    const changes = [
+      { from: open.start, to: lineAfter(state, open)?.start ?? open.to },
+      close ? { from: close.from - 1, to: close.to } : [],
+    ];
     return edit(view, { changes });
   }
   const [from, to] = [lineAt(state, (first.block ?? first).from).from, (last.block ?? last).to];
   const fence = fenceFor(state.sliceDoc(from, to));
   const { anchor, head } = state.selection.main;
   const moved = (position) => Math.min(Math.max(position, from), to) + fence.length + 1;
-  const changes = [{ from, insert: `${fence}\n` }, { from: to, insert: `\n${fence}` }];
+  const changes = [
+    { from, insert: `${fence}\n` },
+    { from: to, insert: `\n${fence}` },
+  ];
   return edit(view, { changes, selection: { anchor: moved(anchor), head: moved(head) } });
 }
 

@@ -54,12 +54,17 @@ function insert(view, markdown, pictures = []) {
   const parts = pictures.length ? source.split(PICTURE) : [source];
   const text = parts.join("");
   const continuesFormats = !text.includes("\n") && (isInCode(state) || !/[*_~`[\]]/.test(text));
-  const spec = state.facet(isFormatted) ? replaceRange(state, range, text, continuesFormats ? formatsFor(state, range) : []) : state.replaceSelection(text);
+  const spec = state.facet(isFormatted)
+    ? replaceRange(state, range, text, continuesFormats ? formatsFor(state, range) : [])
+    : state.replaceSelection(text);
   edit(view, { ...spec, userEvent: "input.paste" });
   // The page refuses a change that makes the document too long.
   if (pictures.length && (!text || view.state.doc !== state.doc)) {
     let position = spec.start ?? range.from;
-    addPictures(view, pictures.map((picture, index) => ({ ...picture, position: (position += parts[index].length) })).filter(({ file }) => file));
+    addPictures(
+      view,
+      pictures.map((picture, index) => ({ ...picture, position: (position += parts[index].length) })).filter(({ file }) => file),
+    );
   }
   return true;
 }
@@ -88,7 +93,13 @@ const pictureFile = (bytes, format) => new File([bytes], `image.${format}`, { ty
 function fileOfDataUrl(url) {
   const header = /^data:image\/(png|jpeg|gif|webp);base64,/.exec(url);
   try {
-    return header && pictureFile(Uint8Array.from(atob(url.slice(header[0].length)), (byte) => byte.charCodeAt(0)), header[1]);
+    return (
+      header &&
+      pictureFile(
+        Uint8Array.from(atob(url.slice(header[0].length)), (byte) => byte.charCodeAt(0)),
+        header[1],
+      )
+    );
   } catch {
     return null; // The caller tells the user that a picture is missing.
   }
@@ -97,7 +108,10 @@ function fileOfDataUrl(url) {
 // Word's HTML only names temporary files, which a page cannot read. Their contents are in its RTF.
 function filesOfRtf(rtf) {
   return [...rtf.matchAll(/\\(png|jpeg)blip(?:\s*\\[a-z]+-?\d*|\s*\{[^{}]*\})*([\s\da-f]+)\}/g)].map(([, format, digits]) =>
-    pictureFile(Uint8Array.from(digits.replace(/\s/g, "").match(/../g) ?? [], (byte) => parseInt(byte, 16)), format),
+    pictureFile(
+      Uint8Array.from(digits.replace(/\s/g, "").match(/../g) ?? [], (byte) => parseInt(byte, 16)),
+      format,
+    ),
   );
 }
 

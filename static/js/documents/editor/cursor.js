@@ -2,8 +2,20 @@
 
 import { Direction, EditorSelection, EditorState, EditorView, keymap } from "../../../vendor/editor/libraries.mjs";
 import { leaveBlock } from "./blocks.js";
-import { setPending } from "./inline-editing.js";
-import { cursorLine, inlineSyntax, isGap, isOnlyMarks, isProse, lineAfter, lineAt, lineBefore, marksOf, spansAt, textAt } from "./syntax.js";
+import { readUnits, setPending } from "./inline-editing.js";
+import {
+  cursorLine,
+  inlineSyntax,
+  isGap,
+  isOnlyMarks,
+  isProse,
+  lineAfter,
+  lineAt,
+  lineBefore,
+  marksOf,
+  spansAt,
+  textAt,
+} from "./syntax.js";
 
 function isSkipped(state, line) {
   // Between two tables, the gap is the only place to begin a paragraph.
@@ -21,7 +33,7 @@ export function nextLine(state, line, isForward) {
 /** Return the position after the inline marks that follow `position` in a direction. */
 export function skipMarks(state, position, isForward) {
   const isNext = ({ from, to }) => (isForward ? from <= position && position < to : from < position && position <= to);
-  for (let mark; (mark = marksOf(inlineSyntax(state, position).spans).find(isNext)); ) {
+  for (let mark; (mark = marksOf(inlineSyntax(state, position).spans).find(isNext));) {
     position = isForward ? mark.to : mark.from;
   }
   return position;
@@ -82,7 +94,14 @@ function moveTo(view, head, isExtending, { assoc, bidiLevel, goalColumn } = {}) 
   return true;
 }
 
-function moveSideways(view, isRight, isExtending) {
+function hasWordBetween(state, one, other) {
+  const [from, to] = [Math.min(one, other), Math.max(one, other)];
+  return readUnits(state, from, to).some((unit) => unit.text !== " ");
+}
+
+const moveByWord = (view, isRight, isExtending) => moveSideways(view, isRight, isExtending, true);
+
+function moveSideways(view, isRight, isExtending, isWord = false) {
   const { state } = view;
   let range = state.selection.main;
   if (!range.empty && !isExtending) {
@@ -90,23 +109,31 @@ function moveSideways(view, isRight, isExtending) {
   }
   const isForward = isRight === (view.textDirectionAt(range.head) === Direction.LTR);
   const origin = settle(state, range.head);
-  for (const seen = new Set(); !seen.has(range.head); ) {
+  for (const seen = new Set(); !seen.has(range.head);) {
     seen.add(range.head);
-    range = view.moveByChar(range, isForward);
+    range = isWord ? view.moveByGroup(range, isForward) : view.moveByChar(range, isForward);
     const head = settle(state, range.head, isForward);
-    if (head !== origin) {
+    if (head !== origin && (!isWord || seen.has(range.head) || hasWordBetween(state, origin, head))) {
       return moveTo(view, head, isExtending, range);
     }
   }
   // At the end of the document, the key leaves the format.
-  view.dispatch({ effects: setPending.of({ from: state.selection.main.head, spans: [] }) });
+  view.dispatch({ effects: isForward ? setPending.of({ from: state.selection.main.head, spans: [] }) : [] });
   return true;
 }
 
 /** Return the position at a point. Unlike `posAtCoords`, this is right if a line has several columns of wrapped text. */
 function positionAt(view, x, y) {
   const caret = document.caretPositionFromPoint?.(x, y);
-  return view.contentDOM.contains(caret?.offsetNode ?? null) ? view.posAtDOM(caret.offsetNode, caret.offset) : view.posAtCoords({ x, y }, false);
+  const isInText = view.contentDOM.contains(caret?.offsetNode ?? null);
+  const position = isInText ? view.posAtDOM(caret.offsetNode, caret.offset) : view.posAtCoords({ x, y }, false);
+  const cell = cellOf(view, document.elementFromPoint(x, y));
+  return cell ? Math.max(cell.start, Math.min(cell.end, position)) : position;
+}
+
+function cellOf(view, target) {
+  const element = target?.closest(".md-cell");
+  return element && lineAt(view.state, view.posAtDOM(element)).cells?.[element.ariaColIndex - 1];
 }
 
 function moveInTable(view, isDown, isExtending) {
@@ -133,7 +160,7 @@ function moveVertically(view, isDown, isExtending) {
   if (!range.empty && !isExtending) {
     return false;
   }
-  for (const seen = new Set(); !seen.has(range.head); ) {
+  for (const seen = new Set(); !seen.has(range.head);) {
     seen.add(range.head);
     range = view.moveVertically(range, isDown);
     if (!isSkipped(state, lineAt(state, range.head))) {
@@ -165,6 +192,20 @@ const selectInCells = EditorView.mouseSelectionStyle.of((view, down) => {
   };
 });
 
+const clicks = EditorView.domEventHandlers({
+  click({ clientY, target }, view) {
+    const { state } = view;
+    // After a tap, the browser places the cursor, and the beginning of a cell is also the end of the one before.
+    const cell = state.selection.main.empty && view.contentDOM.contains(target) && cellOf(view, target);
+    if (cell && cell !== textAt(state, state.selection.main.head)) {
+      moveTo(view, cell.start, false);
+    }
+    // If the document ends with a table or code, a click below it begins a paragraph.
+    const isBelow = clientY > view.documentTop + view.lineBlockAt(state.doc.length).bottom;
+    return isBelow && state.selection.main.empty && cursorLine(state).block?.to === state.doc.length && leaveBlock(view, true);
+  },
+});
+
 // A new document, "Undo" or a change by somebody else can leave the cursor before the mark of a heading or item.
 const leaveBlockMarks = EditorView.updateListener.of(({ view, state, docChanged, focusChanged }) => {
   const { head, empty } = state.selection.main;
@@ -178,10 +219,13 @@ const bind = (key, move, isForward) => ({ key, run: (view) => move(view, isForwa
 export const cursorMovement = [
   settleSelection,
   selectInCells,
+  clicks,
   leaveBlockMarks,
   keymap.of([
     bind("ArrowLeft", moveSideways, false),
     bind("ArrowRight", moveSideways, true),
+    { ...bind("Mod-ArrowLeft", moveByWord, false), mac: "Alt-ArrowLeft" },
+    { ...bind("Mod-ArrowRight", moveByWord, true), mac: "Alt-ArrowRight" },
     bind("ArrowUp", moveVertically, false),
     bind("ArrowDown", moveVertically, true),
     bind("Home", moveToCellEdge, false),

@@ -1,9 +1,22 @@
 // Shows the source as formatted text. Only the lines in view are decorated, and the source is never changed.
 
-import { BlockWrapper, Decoration, EditorView, ViewPlugin, syntaxTree } from "../../../vendor/editor/libraries.mjs";
+import { BlockWrapper, Decoration, EditorView, ViewPlugin } from "../../../vendor/editor/libraries.mjs";
 import { linkTarget, pictureSource } from "./addresses.js";
 import { isFormatted } from "./context.js";
-import { cursorLine, inlineSyntax, isGap, isOnlyMarks, itemNumber, lineAfter, lineAt, linesIn, marksOf, readCells, takesFormats, unescapeMarks } from "./syntax.js";
+import {
+  cursorLine,
+  inlineSyntax,
+  isGap,
+  isOnlyMarks,
+  itemNumber,
+  lineAfter,
+  lineAt,
+  linesIn,
+  marksOf,
+  readCells,
+  takesFormats,
+  unescapeMarks,
+} from "./syntax.js";
 import { CheckboxWidget, PictureWidget, TextWidget } from "./widgets.js";
 
 const BULLETS = ["•", "◦", "▪"];
@@ -24,7 +37,11 @@ function decorateAtom(state, atom) {
   }
   if (kind === "picture") {
     const description = unescapeMarks(state.sliceDoc(atom.start, atom.end));
-    return hide(from, to, new PictureWidget({ address, description, source: pictureSource(state, address), target: linkTarget(state, atom) }));
+    return hide(
+      from,
+      to,
+      new PictureWidget({ address, description, source: pictureSource(state, address), target: linkTarget(state, atom) }),
+    );
   }
   const decode = () => new DOMParser().parseFromString(`<p>${state.sliceDoc(from, to)}`, "text/html").body.textContent;
   return hide(from, to, new TextWidget({ className: `md-${kind}`, textContent: kind === "break" ? "\n" : decode() }));
@@ -99,7 +116,7 @@ class Decorations {
 
   update({ view, state, startState, docChanged, viewportChanged, selectionSet, transactions }) {
     const isReconfigured = transactions.some((each) => each.reconfigured) || state.readOnly !== startState.readOnly;
-    if (docChanged || viewportChanged || selectionSet || isReconfigured || syntaxTree(state) !== syntaxTree(startState)) {
+    if (docChanged || viewportChanged || selectionSet || isReconfigured) {
       this.decorate(view);
     }
   }

@@ -1,6 +1,22 @@
 // Builds the editor of a document. It knows nothing of the server.
 
-import { Compartment, EditorView, closeSearchPanel, dropCursor, history, historyKeymap, indentLess, insertNewlineKeepIndent, insertTab, keymap, placeholder, redo, searchPanelOpen, standardKeymap, undo } from "../../../vendor/editor/libraries.mjs";
+import {
+  Compartment,
+  EditorView,
+  closeSearchPanel,
+  dropCursor,
+  history,
+  historyKeymap,
+  indentLess,
+  insertNewlineKeepIndent,
+  insertTab,
+  keymap,
+  placeholder,
+  redo,
+  searchPanelOpen,
+  standardKeymap,
+  undo,
+} from "../../../vendor/editor/libraries.mjs";
 import { indentItems, insertRule, setHeading, toggleCodeBlock, toggleDone, toggleList, toggleQuote } from "./blocks.js";
 import { choosePictures, clipboard } from "./clipboard.js";
 import { context, copyTemplate, isFormatted } from "./context.js";
@@ -12,11 +28,22 @@ import { editLink, links, openLink } from "./links.js";
 import { outline, toggleOutline } from "./outline.js";
 import { connectPrinting, printDocument } from "./printing.js";
 import { cursorLine, frontMatterLength, language } from "./syntax.js";
-import { addColumn, addRowAbove, addRowBelow, insertTable, nextCell, previousCell, removeColumn, removeRow, removeTable } from "./tables.js";
+import {
+  addColumn,
+  addRowAbove,
+  addRowBelow,
+  insertTable,
+  nextCell,
+  previousCell,
+  removeColumn,
+  removeRow,
+  removeTable,
+} from "./tables.js";
 import { focusToolbar, isApple, toolbar } from "./toolbar.js";
-import { formattedTyping, textInput } from "./typing.js";
+import { connectInputMethods, formattedTyping, textInput } from "./typing.js";
 
 const LEVELS = [0, 1, 2, 3, 4, 5, 6];
+const ESCAPE_MS = 60_000;
 const mode = new Compartment();
 const formatted = [isFormatted.of(true), EditorView.editorAttributes.of({ class: "md-formatted" }), cursorMovement, formattedTyping, links];
 
@@ -89,6 +116,9 @@ const KEYS = [
   ...standardKeymap,
 ];
 
+// CodeMirror allows two seconds between Escape and Tab, which is too short for some people.
+const escapeFromTabs = EditorView.domEventObservers({ keyup: ({ key }, view) => key === "Escape" && view.setTabFocusMode(ESCAPE_MS) });
+
 // The menus of phones format by these events.
 const nativeFormats = EditorView.domEventHandlers({
   beforeinput: ({ inputType }, view) => ({ formatBold: COMMANDS.bold, formatItalic: COMMANDS.italic })[inputType]?.(view),
@@ -116,7 +146,7 @@ export function createEditor(root, { text, isMarkdown, extensions, files }) {
     extensions: [
       extensions,
       context.of({ root, files }),
-      isMarkdown ? [language, mode.of(formatted), keymap.of(MARKDOWN_KEYS), nativeFormats, clipboard, outline] : [],
+      isMarkdown ? [language, mode.of(formatted), keymap.of(MARKDOWN_KEYS), escapeFromTabs, nativeFormats, clipboard, outline] : [],
       [textInput, decorations, history(), find, toolbar.of(COMMANDS), keymap.of(KEYS), dropCursor()],
       placeholder(({ state }) => copyTemplate(state, "placeholder")),
       EditorView.lineWrapping,
@@ -130,6 +160,7 @@ export function createEditor(root, { text, isMarkdown, extensions, files }) {
     view.dispatch({ selection: { anchor: Math.min(frontMatterLength(view.state) + 1, view.state.doc.length) }, userEvent: "select" });
   }
   takePageKeys(view);
+  connectInputMethods(view);
   connectPrinting(view);
   return view;
 }

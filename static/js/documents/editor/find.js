@@ -1,6 +1,19 @@
 // The bar for finding and replacing.
 
-import { EditorView, SearchQuery, closeSearchPanel, findNext, findPrevious, forceParsing, getSearchQuery, keymap, openSearchPanel, runScopeHandlers, search, searchPanelOpen, setSearchQuery } from "../../../vendor/editor/libraries.mjs";
+import {
+  EditorView,
+  SearchQuery,
+  closeSearchPanel,
+  findNext,
+  findPrevious,
+  getSearchQuery,
+  keymap,
+  openSearchPanel,
+  runScopeHandlers,
+  search,
+  searchPanelOpen,
+  setSearchQuery,
+} from "../../../vendor/editor/libraries.mjs";
 import { copyTemplate, edit, isFormatted, throttled } from "./context.js";
 import { readUnits, replaceRanges } from "./inline-editing.js";
 import { inlineSyntax, isOnlyMarks, lineAt, textAt, unescapeMarks } from "./syntax.js";
@@ -8,7 +21,6 @@ import { inlineSyntax, isOnlyMarks, lineAt, textAt, unescapeMarks } from "./synt
 const MAX_COUNTED = 1000;
 const MAX_SOUGHT = 300; // characters
 const RECOUNT_MS = 300;
-const MAX_PARSING_MS = 5000;
 
 const MARK = /[*_~`[\]\\]/;
 const ANY_MARKS = /(?:[*_~`[\\]|\]\([ -(*-\uffff]*\)){0,6}/.source;
@@ -30,25 +42,30 @@ function visibleText(state, from, to) {
   if (from < start || to > end || isOnlyMarks(lineAt(state, from)) || inlineSyntax(state, from, to).atoms.some(isInAtom)) {
     return "";
   }
-  return readUnits(state, from, to).map((unit) => unescapeMarks(unit.text)).join("");
+  return readUnits(state, from, to)
+    .map((unit) => unescapeMarks(unit.text))
+    .join("");
 }
 
 function findMatches(state, maxCount, from = 0) {
   const query = getSearchQuery(state);
   const matches = [];
-  for (const cursor = query.valid && query.getCursor(state, from); cursor && matches.length < maxCount && !cursor.next().done; ) {
+  for (const cursor = query.valid && query.getCursor(state, from); cursor && matches.length < maxCount && !cursor.next().done;) {
     matches.push(cursor.value);
   }
   return matches;
 }
 
 function replace(view, isAll) {
-  forceParsing(view, view.state.doc.length, MAX_PARSING_MS);
   const { state } = view;
   const { from, to } = state.selection.main;
-  const matches = isAll ? findMatches(state, Infinity) : findMatches(state, 1, from).filter((match) => match.from === from && match.to === to);
+  const matches = isAll
+    ? findMatches(state, Infinity)
+    : findMatches(state, 1, from).filter((match) => match.from === from && match.to === to);
   const insert = getSearchQuery(state).replace;
-  const changes = state.changes(state.facet(isFormatted) ? replaceRanges(state, matches, insert) : matches.map((match) => ({ ...match, insert })));
+  const changes = state.changes(
+    state.facet(isFormatted) ? replaceRanges(state, matches, insert) : matches.map((match) => ({ ...match, insert })),
+  );
   edit(view, { changes, selection: { anchor: changes.mapPos(to, 1) }, userEvent: "input.replace" });
   return isAll || findNext(view);
 }
@@ -147,6 +164,11 @@ export function openFind(view) {
 
 const whileOpen = (command) => (view) => (searchPanelOpen(view.state) ? command(view) : openFind(view));
 const again = { run: whileOpen(findNext), shift: whileOpen(findPrevious), preventDefault: true };
-const KEYS = [{ key: "Mod-h", mac: "Mod-Shift-h", run: openFind }, { key: "Mod-g", ...again }, { key: "F3", ...again }, { key: "Escape", run: closeSearchPanel }];
+const KEYS = [
+  { key: "Mod-h", mac: "Mod-Shift-h", run: openFind },
+  { key: "Mod-g", ...again },
+  { key: "F3", ...again },
+  { key: "Escape", run: closeSearchPanel },
+];
 
 export const find = [search({ createPanel, scrollToMatch }), keymap.of(KEYS.map((key) => ({ ...key, scope: "editor find" })))];

@@ -32,7 +32,7 @@ export const pendingFormats = StateField.define({
 /** Return the visible units of a range, each with its `from` and `to`. */
 export function readUnits(state, from, to) {
   const units = [];
-  for (let position = from; position < to; ) {
+  for (let position = from; position < to;) {
     const line = lineAt(state, position);
     const { spans, atoms } = inlineSyntax(state, position, Math.min(to, line.to));
     const marks = marksOf(spans);
@@ -44,7 +44,10 @@ export function readUnits(state, from, to) {
       }
       const isBreak = position === line.to;
       const characterEnd = position + (line.text.codePointAt(position - line.from) > 0xffff ? 2 : 1);
-      const end = Math.min(to, isBreak ? lineAt(state, position + 1).start : (atoms.find((atom) => atom.from === position)?.to ?? characterEnd));
+      const end = Math.min(
+        to,
+        isBreak ? lineAt(state, position + 1).start : (atoms.find((atom) => atom.from === position)?.to ?? characterEnd),
+      );
       const around = spans.filter((span) => span.start <= position && position < span.end);
       units.push({ from: position, to: end, text: state.sliceDoc(position, end), spans: around, isBreak });
       position = end;
@@ -60,10 +63,10 @@ function widen(state, from, to) {
     const { spans, atoms } = inlineSyntax(state, position);
     return [...spans, ...atoms];
   };
-  for (let found; from > 0 && (found = touching(from).find((each) => each.from < from)); ) {
+  for (let found; from > 0 && (found = touching(from).find((each) => each.from < from));) {
     from = found.from;
   }
-  for (let found; (found = touching(to).find((each) => each.to > to)); ) {
+  for (let found; (found = touching(to).find((each) => each.to > to));) {
     to = found.to;
   }
   return { from: Math.max(from - 1, state.doc.lineAt(from).from), to: Math.min(to + 1, state.doc.lineAt(to).to) };

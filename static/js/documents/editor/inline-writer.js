@@ -3,6 +3,7 @@
 // Text is a list of units: `{ text, spans }`, mostly of one character. A span is `{ kind, open, close }`.
 
 const MARKS = { bold: "**", italic: "*", strike: "~~", code: "`" };
+const MAX_ATTEMPTS = 6;
 const EMPHASES = ["bold", "italic", "strike"];
 
 export const newSpan = (kind) => ({ kind, open: MARKS[kind], close: MARKS[kind] });
@@ -11,7 +12,10 @@ export const withoutKind = (spans, kind) => spans.filter((span) => span.kind !==
 export const isSpace = (unit) => unit.isBreak || (!unit.text.trim() && !hasKind(unit.spans, "code"));
 
 export function escapeAddress(address) {
-  return address.replace(/[\s<>\\|]/g, encodeURIComponent).replaceAll("(", "%28").replaceAll(")", "%29");
+  return address
+    .replace(/[\s<>\\|]/g, encodeURIComponent)
+    .replaceAll("(", "%28")
+    .replaceAll(")", "%29");
 }
 
 export const linkSpan = (address) => ({ kind: "link", open: "[", close: `](${escapeAddress(address)})` });
@@ -63,7 +67,10 @@ function beginningSpans(units, index, open) {
 
 function chooseMarks(span, units, index, closed) {
   if (span.kind === "code") {
-    const code = units.slice(index, span.last + 1).map((unit) => unit.text).join("");
+    const code = units
+      .slice(index, span.last + 1)
+      .map((unit) => unit.text)
+      .join("");
     let mark = span.open;
     while (code.match(/`+/g)?.includes(mark)) {
       mark += "`";
@@ -80,13 +87,12 @@ function chooseMarks(span, units, index, closed) {
   return { ...span, open: mark, close: mark };
 }
 
-/** Return copies of `units` with the marks `before` and `after` each. */
-export function placeMarks(original) {
-  const units = original.map((unit) => ({ ...unit, before: "", after: "" }));
+function addMarks(units) {
   trimEmphasis(units);
   trimEmphasis(units.toReversed());
   const open = [];
   units.forEach((unit, index) => {
+    unit.before = unit.after = "";
     for (const beginning of beginningSpans(units, index, open)) {
       const span = chooseMarks(beginning, units, index, units[index - 1]?.after ?? "");
       open.push(span);
@@ -98,7 +104,45 @@ export function placeMarks(original) {
       unit.after += open.pop().close;
     }
   });
+}
+
+/** Return whether emphasis in `marks`, which stand between `unit` and its neighbour `outer`, would be shown as characters. */
+function isIneffective(marks, unit, outer, outerMarks) {
+  const isBetweenLetterAndPunctuation = isLetter(outer) && /^(\*+[^*]|~+[^~])/.test(outerMarks + marks + (isLetter(unit) ? "" : "."));
+  return (isBetweenLetterAndPunctuation && [...outerMarks].every((mark) => mark === marks[0])) || (isSpace(unit) && /[*_~]$/.test(marks));
+}
+
+const reversed = (text = "") => [...text].reverse().join("");
+
+/** Remove a boundary of formats that Markdown cannot express. A typed letter gives way to the text that was there, which has a `from`. */
+function removeBoundary(unit, outer) {
+  const emphases = unit.spans.filter(({ kind }) => EMPHASES.includes(kind));
+  if (unit.from !== undefined && isLetter(outer) && outer.from === undefined && outer.text.length === 1 && !outer.spans.length) {
+    outer.spans = emphases;
+  } else {
+    unit.spans = withoutKind(unit.spans, emphases.at(-1)?.kind);
+  }
+}
+
+/** Return copies of `units` with the marks `before` and `after` each. */
+export function placeMarks(original) {
+  const units = original.map((unit) => ({ ...unit }));
+  for (let attempt = 0, isDone = false; !isDone && attempt < MAX_ATTEMPTS; attempt++) {
+    addMarks(units);
+    isDone = true;
+    units.forEach((unit, index) => {
+      const [previous, next] = [units[index - 1], units[index + 1]];
+      const failsToOpen = unit.before && isIneffective(unit.before, unit, previous, previous?.after ?? "");
+      if (failsToOpen || (unit.after && isIneffective(reversed(unit.after), unit, next, reversed(next?.before)))) {
+        removeBoundary(unit, failsToOpen ? previous : next);
+        isDone = false;
+      }
+    });
+  }
   return units;
 }
 
-export const writeUnits = (units) => placeMarks(units).map(({ before, text, after }) => before + text + after).join("");
+export const writeUnits = (units) =>
+  placeMarks(units)
+    .map(({ before, text, after }) => before + text + after)
+    .join("");

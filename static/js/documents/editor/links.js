@@ -99,7 +99,9 @@ export function editLink(view) {
   }
   const link = selectedLink(state);
   const { from, to } = link ?? state.selection.main;
-  const label = readUnits(state, from, to).map((unit) => (unit.isBreak ? " " : unescapeMarks(unit.text))).join("");
+  const label = readUnits(state, from, to)
+    .map((unit) => (unit.isBreak ? " " : unescapeMarks(unit.text)))
+    .join("");
   const dialog = showDialog(view, "link-dialog", { label, address: link?.address ?? "" }, (fields) => {
     const typed = fields.address.value.trim();
     const address = link?.url && typed === link.address ? typed : completeAddress(typed);
@@ -119,7 +121,12 @@ export function editLink(view) {
 function createBubble(view) {
   const dom = copyTemplate(view.state, "bubble");
   const [anchor, change, unlink, describe] = dom.children;
-  const actions = new Map([[anchor, openLink], [change, editLink], [unlink, removeLink], [describe, editLink]]);
+  const actions = new Map([
+    [anchor, openLink],
+    [change, editLink],
+    [unlink, removeLink],
+    [describe, editLink],
+  ]);
   dom.addEventListener("mousedown", (event) => event.preventDefault());
   dom.addEventListener("click", (event) => {
     event.preventDefault();

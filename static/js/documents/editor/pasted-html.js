@@ -9,7 +9,8 @@ import { writeRow } from "./tables.js";
 export const PICTURE = "\uFFFC";
 
 const MAX_SPAN = 100; // rows or columns of a merged cell
-const IGNORED = "script, template, noscript, title, svg, button, select, textarea, iframe, object, xml, [hidden], img[aria-roledescription]";
+const IGNORED =
+  "script, template, noscript, title, svg, button, select, textarea, iframe, object, xml, [hidden], img[aria-roledescription]";
 const BLOCKS = `p, div, li, ul, ol, h1, h2, h3, h4, h5, h6, blockquote, section, article, header, footer, main, aside, nav, figure, figcaption,
   dt, dd, summary, address, center, tr, td, th, caption`;
 const MONOSPACE = /^["']?(courier|consolas|menlo|monaco|(ui-)?monospace|[\w ]+ mono\b)/;
@@ -55,7 +56,8 @@ function formatsOf(element, style, inherited) {
 }
 
 function headingLevel(element) {
-  const level = /^h([1-6])$/.exec(element.localName)?.[1] ?? (element.role === "heading" ? element.ariaLevel : element.matches(".MsoTitle"));
+  const level =
+    /^h([1-6])$/.exec(element.localName)?.[1] ?? (element.role === "heading" ? element.ariaLevel : element.matches(".MsoTitle"));
   return Math.max(0, Math.min(6, Number(level) || 0));
 }
 
@@ -103,13 +105,23 @@ class Converter {
   endParagraph(place) {
     // Headings are bold anyway, and Google Docs strikes out what is done.
     const implied = ((place.level || place.isHeader) && "bold") || (place.containers.at(-1)?.isDone && "strike");
-    const written = this.lines.map((units) => writeUnits(units.map((unit) => ({ ...unit, spans: withoutKind(unit.spans, implied) }))).trim());
+    const written = this.lines.map((units) =>
+      writeUnits(units.map((unit) => ({ ...unit, spans: withoutKind(unit.spans, implied) }))).trim(),
+    );
     this.lines = [[]];
-    for (const lines of written.join("\n").trim().split(/\n{2,}/).filter(Boolean).map((text) => text.split("\n"))) {
+    for (const lines of written
+      .join("\n")
+      .trim()
+      .split(/\n{2,}/)
+      .filter(Boolean)
+      .map((text) => text.split("\n"))) {
       if (place.isInCell) {
         this.addBlock(lines, place);
       } else {
-        this.addBlock(place.level ? [`${"#".repeat(place.level)} ${lines.join(" ")}`] : lines.map(escapeBlockMark).join("  \n").split("\n"), place);
+        this.addBlock(
+          place.level ? [`${"#".repeat(place.level)} ${lines.join(" ")}`] : lines.map(escapeBlockMark).join("  \n").split("\n"),
+          place,
+        );
       }
     }
   }
@@ -154,7 +166,10 @@ class Converter {
     });
     const length = rows.reduce((width, row) => Math.max(width, row.length), 0);
     rows.splice(1, 0, Array(length).fill("---"));
-    this.addBlock(rows.map((row) => writeRow(Array.from({ length }, (_, x) => row[x] ?? ""))), place);
+    this.addBlock(
+      rows.map((row) => writeRow(Array.from({ length }, (_, x) => row[x] ?? ""))),
+      place,
+    );
   }
 
   /** Return the `level` and `number` of an item, or null for other elements. */

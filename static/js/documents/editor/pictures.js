@@ -21,7 +21,13 @@ export const waitingPictures = StateField.define({
     const moved = pictures.map((picture) => ({ ...picture, position: changes.mapPos(picture.position, endedFile ? 1 : -1) }));
     return [...moved.filter(({ file }) => file !== endedFile), ...effects.filter((effect) => effect.is(added)).map(({ value }) => value)];
   },
-  provide: (field) => EditorView.decorations.from(field, (pictures) => Decoration.set(pictures.map(({ position }) => placeholder.range(position)), true)),
+  provide: (field) =>
+    EditorView.decorations.from(field, (pictures) =>
+      Decoration.set(
+        pictures.map(({ position }) => placeholder.range(position)),
+        true,
+      ),
+    ),
 });
 
 export const showMessage = (state, name) => showNotice(copyTemplate(state, name).textContent.replace("{count}", MAX_WAITING));

@@ -1,11 +1,10 @@
 // Prints a copy of the whole document, because the editor only has elements for the lines in view.
 
-import { Decoration, RangeSet, forceParsing } from "../../../vendor/editor/libraries.mjs";
+import { Decoration, RangeSet } from "../../../vendor/editor/libraries.mjs";
 import { isFormatted } from "./context.js";
 import { decorateLine } from "./decorations.js";
 import { linesIn } from "./syntax.js";
 
-const MAX_PARSING_MS = 10_000;
 const MAX_LOADING_MS = 10_000;
 
 let printout = null;
@@ -39,7 +38,6 @@ function createLine(view, line) {
 }
 
 function createPrintout(view) {
-  forceParsing(view, view.state.doc.length, MAX_PARSING_MS);
   const element = createElement("div", { class: "document-printout" });
   for (const line of linesIn(view.state, { from: 0, to: view.state.doc.length })) {
     element.appendChild(createLine(view, line)).classList.add("cm-line");

@@ -1,15 +1,27 @@
 // Reads from the syntax tree what a line is, and which parts of it are marks.
 
-import { Language, markdownLanguage, syntaxTree } from "../../../vendor/editor/libraries.mjs";
+import { Language, ensureSyntaxTree, markdownLanguage, syntaxTree } from "../../../vendor/editor/libraries.mjs";
 
 const MAX_FRONT_MATTER = 20_000;
+const MAX_PARAGRAPH_LINES = 50;
+const PARSED_AHEAD = 10_000; // characters
+const MAX_PARSING_MS = 2000;
 const FRONT_MATTER = /^\uFEFF?(?:--- *\n(?!\n)[^]*?\n(?:---|\.\.\.)|\+\+\+\n[^]*?\n\+\+\+) *(?=\n|$)/;
 const RAW_BLOCKS = new Set(["HTMLBlock", "CommentBlock", "ProcessingInstructionBlock", "LinkReference"]);
 const SPANS = { StrongEmphasis: "bold", Emphasis: "italic", Strikethrough: "strike", InlineCode: "code", Link: "link" };
 
 // In CommonMark, an item that has no text yet continues the paragraph above it, or makes that a heading.
 const emptyItem = { name: "EmptyItem", endLeaf: (_, line) => /^([-*+]|1[.)]) +$/.test(line.text.slice(line.pos)) };
-export const parser = markdownLanguage.parser.configure({ remove: ["Subscript", "Superscript", "Emoji"], parseBlock: [emptyItem] });
+// A change parses its whole paragraph again, so a text without blank lines is cut into several.
+const longParagraph = {
+  name: "LongParagraph",
+  endLeaf: (context, line, { content }) =>
+    context.depth === 1 && !line.indent && !line.text.includes("|") && content.split("\n").length >= MAX_PARAGRAPH_LINES,
+};
+export const parser = markdownLanguage.parser.configure({
+  remove: ["Subscript", "Superscript", "Emoji"],
+  parseBlock: [emptyItem, longParagraph],
+});
 export const language = new Language(markdownLanguage.data, parser, [], "markdown");
 
 const caches = new WeakMap();
@@ -17,6 +29,15 @@ const caches = new WeakMap();
 function cached(state, key, compute) {
   const cache = caches.get(state) ?? caches.set(state, new Map()).get(state);
   return cache.get(key) ?? cache.set(key, compute()).get(key);
+}
+
+// After a jump, or on a busy device, CodeMirror's tree ends early. Marks would then flash up, and keys would damage them.
+function treeUpTo(state, position) {
+  const known = cached(state, "tree", () => ({ tree: syntaxTree(state) }));
+  if (known.tree.length < Math.min(position + 1, state.doc.length)) {
+    known.tree = ensureSyntaxTree(state, Math.min(position + PARSED_AHEAD, state.doc.length), MAX_PARSING_MS) ?? known.tree;
+  }
+  return known.tree;
 }
 
 export function frontMatterLength(state) {
@@ -42,7 +63,7 @@ function readLine(state, { from, to, number, text }) {
   if (from < frontMatterLength(state)) {
     return { ...line, kind: "raw" };
   }
-  syntaxTree(state).iterate({ from, to, enter: ({ node }) => readNode(line, node) });
+  treeUpTo(state, to).iterate({ from, to, enter: ({ node }) => readNode(line, node) });
   if (line.kind === "row") {
     line.cells = readCells(line, state.selection.main.head);
   } else if (line.item && !line.list && line.kind === "paragraph") {
@@ -67,7 +88,12 @@ function readNode(line, node) {
   } else if (name === "ListMark" && hasSpace) {
     Object.assign(line, { start: node.to + 1, marker: node, list: node.parent.parent.name === "OrderedList" ? "numbers" : "bullets" });
   } else if (name === "TaskMarker" && line.list) {
-    Object.assign(line, { start: node.to + 1, list: "tasks", checkAt: node.from + 1, isDone: line.text[node.from + 1 - line.from] !== " " });
+    Object.assign(line, {
+      start: node.to + 1,
+      list: "tasks",
+      checkAt: node.from + 1,
+      isDone: line.text[node.from + 1 - line.from] !== " ",
+    });
   } else if (/^(ATX|Setext)Heading/.test(name) && node.to - node.from > Number(name.at(-1))) {
     Object.assign(line, { kind: "heading", level: Number(name.at(-1)), heading: node });
   } else if (name === "HeaderMark" && line.heading) {
@@ -174,7 +200,7 @@ export function inlineSyntax(state, from, to = from) {
     }
     return name !== "Image" && !RAW_BLOCKS.has(name) && node.to > frontMatterLength(state);
   };
-  syntaxTree(state).iterate({ from, to, enter });
+  treeUpTo(state, to).iterate({ from, to, enter });
   return found;
 }
 
@@ -197,7 +223,11 @@ function readSpan(state, node) {
 }
 
 /** Return the ranges of the marks of `spans`. */
-export const marksOf = (spans) => spans.flatMap(({ from, start, end, to }) => [{ from, to: start }, { from: end, to }]);
+export const marksOf = (spans) =>
+  spans.flatMap(({ from, start, end, to }) => [
+    { from, to: start },
+    { from: end, to },
+  ]);
 
 /** Return the formats of text that is inserted at `position`. */
 export function spansAt(state, position) {

@@ -60,7 +60,10 @@ export const removeRow = inTable((view, { line, lines, rows, row }) => {
   }
   const changes = view.state.changes(
     line.isHeader
-      ? [{ from: line.start, to: rows[1].start }, { from: rows[1].to, insert: `\n${lines[1].text}` }]
+      ? [
+          { from: line.start, to: rows[1].start },
+          { from: rows[1].to, insert: `\n${lines[1].text}` },
+        ]
       : { from: line.from - 1, to: line.to },
   );
   return edit(view, { changes, selection: { anchor: changes.mapPos((rows[row + 1] ?? rows[row - 1]).cells[0].start) } });

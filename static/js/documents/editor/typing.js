@@ -6,7 +6,20 @@ import { edit, isFormatted, keepsMarks, select } from "./context.js";
 import { clampToText, nextLine, settle, skipMarks } from "./cursor.js";
 import { formatText, pendingFormats, replaceText, selectedFormats, setPending } from "./inline-editing.js";
 import { fitIntoCell, hasKind, withoutKind } from "./inline-writer.js";
-import { cursorLine, inlineSyntax, isGap, isOnlyMarks, isProse, lineAfter, lineAt, lineBefore, linesIn, spansAt, takesFormats, textAt } from "./syntax.js";
+import {
+  cursorLine,
+  inlineSyntax,
+  isGap,
+  isOnlyMarks,
+  isProse,
+  lineAfter,
+  lineAt,
+  lineBefore,
+  linesIn,
+  spansAt,
+  takesFormats,
+  textAt,
+} from "./syntax.js";
 import { addRowAfter, cellBelow, removeRow } from "./tables.js";
 
 const isAtStart = (state, position) => skipMarks(state, position, false) <= textAt(state, position).start;
@@ -33,13 +46,17 @@ export function withBlockMarks(state, { from, to }) {
 /** Return the parts of a range that can be deleted. A table or code block that is partly in it keeps its structure. */
 function deletableParts(state, range) {
   const { from, to } = withBlockMarks(state, range);
-  const [first, last] = [from, to].map((end) => lineAt(state, end).block).map((block) => (block?.from < from || block?.to > to ? block : null));
+  const [first, last] = [from, to]
+    .map((end) => lineAt(state, end).block)
+    .map((block) => (block?.from < from || block?.to > to ? block : null));
   if ((!first && !last) || (isOnlyMarks(lineAt(state, from)) && to <= lineAt(state, from).to)) {
     return [{ from, to }];
   }
   const contents = (block) => {
     const lines = linesIn(state, { from: Math.max(from, block.from), to: Math.min(to, block.to) }).filter((line) => !isOnlyMarks(line));
-    return block.name === "Table" || !lines.length ? lines.flatMap((line) => line.cells) : [{ start: lines[0].start, end: lines.at(-1).end }];
+    return block.name === "Table" || !lines.length
+      ? lines.flatMap((line) => line.cells)
+      : [{ start: lines[0].start, end: lines.at(-1).end }];
   };
   const between = { start: first ? first.to + 2 : from, end: last ? lineAt(state, last.from).from - 2 : to };
   const parts = [...(first ? contents(first) : []), between, ...(last && last.from !== first?.from ? contents(last) : [])];
@@ -100,7 +117,7 @@ function type(view, range, text) {
 function formatComposed(view) {
   const pending = view.state.field(pendingFormats);
   const { head } = view.state.selection.main;
-  if (pending && pending.from < head && !view.compositionStarted) {
+  if (pending && pending.from < head && view.state.selection.main.empty && !view.compositionStarted) {
     const { changes, selection } = formatText(view.state, { from: pending.from, to: head }, () => pending.spans);
     const spec = { changes, selection: { anchor: selection.head }, userEvent: "input.type" };
     edit(view, { ...spec, effects: keepFormats(spec, pending.spans) });
@@ -125,12 +142,12 @@ function handleInput(view, from, to, text, defaultTransaction) {
 }
 
 /** Handles typed text. In the source, it only applies formats that were chosen without a selection. */
-export const textInput = [
-  pendingFormats,
-  EditorView.inputHandler.of(handleInput),
-  // CodeMirror reads the last change of a composition after this event.
-  EditorView.domEventObservers({ compositionend: (_, view) => setTimeout(() => formatComposed(view)) }),
-];
+export const textInput = [pendingFormats, EditorView.inputHandler.of(handleInput)];
+
+export function connectInputMethods(view) {
+  // On Android, the event goes to an EditContext. CodeMirror reads the last change of a composition after it.
+  (view.contentDOM.editContext ?? view.contentDOM).addEventListener("compositionend", () => setTimeout(() => formatComposed(view)));
+}
 
 function deleteRange(view, range, userEvent) {
   const spec = replaceRange(view.state, range, "");
@@ -144,7 +161,11 @@ const deleteSelection = (view) => !view.state.selection.main.empty && deleteRang
 // Browsers remove hidden marks and cells when they replace a selection themselves.
 const replaceSelection = EditorView.domEventHandlers({
   beforeinput: ({ inputType, data, cancelable }, view) =>
-    inputType === "insertText" && cancelable && Boolean(data) && !view.state.selection.main.empty && type(view, view.state.selection.main, data),
+    inputType === "insertText" &&
+    cancelable &&
+    Boolean(data) &&
+    !view.state.selection.main.empty &&
+    type(view, view.state.selection.main, data),
   compositionstart(_, view) {
     const { state } = view;
     const { from, to } = state.selection.main;
@@ -217,7 +238,10 @@ const deleteText = (isForward, isWord) => (view) => {
     return atom?.[isForward ? "to" : "from"] ?? line.from + findClusterBreak(line.text, position - line.from, isForward);
   };
   let far = step(near);
-  for (let isSpace = !state.sliceDoc(Math.min(near, far), Math.max(near, far)).trim(); isWord && !(isForward ? isAtEnd : isAtStart)(state, far); ) {
+  for (
+    let isSpace = !state.sliceDoc(Math.min(near, far), Math.max(near, far)).trim();
+    isWord && !(isForward ? isAtEnd : isAtStart)(state, far);
+  ) {
     const next = skipMarks(state, far, isForward);
     const character = line.text[next - line.from - Number(!isForward)];
     if (!isSpace && !/[\p{L}\p{M}\p{N}]/u.test(character)) {
@@ -255,7 +279,13 @@ function breakLine(view, source, laterChanges = []) {
 function enterInCode(view, canLeave) {
   const { state } = view;
   const line = cursorLine(state);
-  if (canLeave && line.kind === "code" && line.isEmpty && lineAfter(state, line)?.kind === "fence" && lineBefore(state, line).kind === "code") {
+  if (
+    canLeave &&
+    line.kind === "code" &&
+    line.isEmpty &&
+    lineAfter(state, line)?.kind === "fence" &&
+    lineBefore(state, line).kind === "code"
+  ) {
     edit(view, { changes: { from: line.from - 1, to: line.to } });
     return leaveBlock(view, true);
   }
