@@ -12,6 +12,7 @@ from tests.processes import postgres, s3_server
 JOURNEYS = {
     "accounts": "test_accounts.AccountJourney.test_sign_up_log_in_and_change_the_password",
     "files": "test_files.FilesJourney.test_upload_and_download",
+    "documents": "test_documents.TogetherJourney.test_two_people_write_and_undo_only_their_own",
     "sharing": "test_files_sharing.SharingJourney.test_share_with_a_user_and_by_link",
     "teams": "test_team_folders.TeamFolderJourney.test_work_together_and_leave",
     "mail": "test_mail.MailJourney.test_send_reply_and_forward",

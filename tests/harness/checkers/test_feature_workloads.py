@@ -1,4 +1,4 @@
-"""The workloads on chat, calendars, jobs and deletions accept correct histories and detect wrong ones."""
+"""The workloads on features accept correct histories and detect wrong ones."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from penncloud.store.table import StorageFailed
 from tests.harness.checkers.calendar_workload import Calendars
 from tests.harness.checkers.chat_workload import Chat
 from tests.harness.checkers.deletion_workload import Deletions
+from tests.harness.checkers.document_workload import Documents
 from tests.harness.checkers.job_workload import BackgroundJobs
 from tests.harness.checkers.workload import Access, LivenessError, User
 from tests.services.leaving_world import LeavingWorld
@@ -64,6 +65,18 @@ class ChatTests(WorkloadCase):
             " lacks ": lambda x: of_kind(x, "get")[-1].result["new"].clear(),
         }.items():
             self.assertIn(text, self.violations(chat, falsify))
+
+
+class DocumentTests(WorkloadCase):
+    def test_histories(self):
+        documents = self.record(Documents(random.Random(1)), 30)
+        self.assertEqual(self.violations(documents), "")
+        for text, falsify in {
+            "in the file 0 times": lambda x: x.found.pop(),
+            "in the file 2 times": lambda x: x.found.append(x.found[0]),
+            "was never added": lambda x: x.found.append("other"),
+        }.items():
+            self.assertIn(text, self.violations(documents, falsify))
 
 
 class CalendarTests(WorkloadCase):

@@ -31,6 +31,7 @@ from tests.harness.checkers import service_workloads, workloads
 from tests.harness.checkers.calendar_workload import Calendars
 from tests.harness.checkers.chat_workload import Chat
 from tests.harness.checkers.deletion_workload import Deletions
+from tests.harness.checkers.document_workload import Documents
 from tests.harness.checkers.history import History
 from tests.harness.checkers.job_workload import BackgroundJobs
 from tests.harness.checkers.workload import Access, LivenessError, User, Workload
@@ -65,6 +66,7 @@ WORKLOADS: Final[dict[str, type[Workload]]] = {
         workloads.Flags,
         service_workloads.Mail,
         service_workloads.Files,
+        Documents,
         Chat,
         Calendars,
         Deletions,
