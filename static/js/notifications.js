@@ -4,6 +4,7 @@
 import { announce } from "./alerts.js";
 import { subscribe } from "./events.js";
 import { getJson, postForm, sessionName } from "./http.js";
+import { trn } from "./i18n.js";
 
 // The counts of the tab's previous page, which are shown until the server has answered.
 const KEY = `counts:${sessionName}`;
@@ -36,7 +37,7 @@ function showCounts(counts) {
     const count = counts[badge.dataset.count] ?? 0;
     badge.textContent = countText(count);
     badge.hidden = count === 0;
-    badge.parentElement.ariaDescription = count ? `${count} new` : null;
+    badge.parentElement.ariaDescription = count ? trn("{count} new", "{count} new", count) : null;
   }
   total = counts.total ?? 0;
   showTitle();

@@ -1,6 +1,7 @@
 // Forms that create a passkey or log in with one (`data-passkey`). They are hidden without this script.
 
 import { postJson } from "./http.js";
+import { tr } from "./i18n.js";
 
 /** Ask the browser to create or use a passkey. Returns a PublicKeyCredential. */
 async function useAuthenticator(form) {
@@ -16,11 +17,11 @@ async function useAuthenticator(form) {
 function problemText(error) {
   switch (error.name) {
     case "NotAllowedError":
-      return "No passkey was used. Please try again.";
+      return tr("No passkey was used. Please try again.");
     case "InvalidStateError":
-      return "This device already has a passkey for your account.";
+      return tr("This device already has a passkey for your account.");
     case "SecurityError":
-      return "Passkeys need a host name. They do not work with an IP address.";
+      return tr("Passkeys need a host name. They do not work with an IP address.");
     default:
       return error.message;
   }

@@ -140,6 +140,7 @@ class ProfileTests(ApiCase):
         change = {"full_name": JUERGEN, "photo": base64.b64encode(picture()).decode()}
         changed = await self.ada.call("PATCH", "/account/profile", change)
         self.assertEqual((changed["full_name"], changed["has_photo"]), (JUERGEN, True))
+        del changed["language"], changed["region"]
         self.assertEqual(await self.admin.call("GET", "/people?q=jur"), {"people": [changed]})
         self.assertEqual(await self.admin.call("GET", "/people/ada@penncloud"), changed)
         photo = await self.admin.call("GET", "/people/ada/photo")

@@ -17,6 +17,8 @@ from twisted.web.server import NOT_DONE_YET, Site
 
 from penncloud.platform.config import Http
 from penncloud.platform.dns import DnsClient
+from penncloud.platform.i18n import tr
+from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.platform.outside_http import Outside
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import Current, Kind, Notification, Source
@@ -135,6 +137,19 @@ class PushCase(ApiCase):
 
 
 class DeliveryTests(PushCase):
+    async def test_messages_and_stored_problems_are_in_the_language_of_their_reader(self):
+        phone = await self.phone()
+        await self.cloud.people.note_browser("ada", PSEUDO, "UTC")
+        await self.notify(tr("Welcome"), tr("Saved."))
+        await self.push.sender.send_test("ada", phone.id)
+        self.assertEqual([phone.titles[0][0], *(x["text"][0] for x in phone.messages)], ["⟦"] * 3)
+        phone.status = 400
+        await self.notify("Second")
+        [device] = await self.listed()
+        self.assertEqual(device["problem"], "push.test has answered with status 400")
+        page = await phone.browser.get("/account/push", accept_language=PSEUDO)
+        self.assertRegex(page.text, 'field-problem">⟦[^<]*⟦')
+
     async def test_each_device_gets_a_signed_and_encrypted_message(self):
         phone, laptop, other = await self.phone(), await self.phone(), await self.phone("grace")
         await self.notify("Freezer <alarm> ❄")

@@ -1,4 +1,4 @@
-"""`penncloud user profile`: show or change the full name, time zone and photo of a user."""
+"""`penncloud user profile`: show or change the full name, time zone, language and photo of a user."""
 
 from __future__ import annotations
 
@@ -21,12 +21,16 @@ def add_profile_command(actions: Any) -> argparse.ArgumentParser:
     parser = add_command(
         actions,
         "profile",
-        "show or change the full name, time zone and photo of a user",
+        "show or change the full name, time zone, language and photo of a user",
         _profile,
-        details="Prints the profile. An empty text removes a name or zone.",
+        details="Prints the profile. An empty text removes a value.",
     )
     parser.add_argument("--full-name", metavar="TEXT", default=UNSET, help='such as "Ada Lovelace"')
     parser.add_argument("--time-zone", metavar="ZONE", default=UNSET, help="such as Europe/London")
+    parser.add_argument("--language", metavar="TAG", default=UNSET, help="such as de or German")
+    parser.add_argument(
+        "--region", metavar="TAG", default=UNSET, help="for dates and numbers, such as de-CH"
+    )
     photo = parser.add_mutually_exclusive_group()
     photo.add_argument("--photo", metavar="FILE", help="a picture, whose middle is used")
     photo.add_argument("--no-photo", action="store_true", help="remove the photo")
@@ -40,7 +44,11 @@ def _profile(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
         name = (await get_account(cloud.table, arguments.name)).name
         change = ProfileChange(
-            arguments.full_name, arguments.time_zone, None if arguments.no_photo else UNSET
+            arguments.full_name,
+            arguments.time_zone,
+            None if arguments.no_photo else UNSET,
+            arguments.language,
+            arguments.region,
         )
         if picture is not None:
             photo = await make_photo(Renderer(cloud.environment.reactor), name, picture)
@@ -49,12 +57,19 @@ def _profile(arguments: argparse.Namespace) -> int:
             await cloud.user_admin.change_profile(actor(), name, change)
         person = await cloud.people.get(name)
         if arguments.json:
-            fields = {"full_name": person.full_name, "time_zone": person.time_zone}
+            fields = {
+                "full_name": person.full_name,
+                "time_zone": person.time_zone,
+                "language": person.language,
+                "region": person.region,
+            }
             print(format_json(name=name, **fields, has_photo=bool(person.photo)))
         else:
             print(f"full name: {person.full_name or 'none'}")
             print(f"time zone: {person.time_zone or 'that of the browser'}")
             print(f"photo: {'yes' if person.photo else 'none'}")
+            print(f"language: {person.language or 'that of the browser'}")
+            print(f"region: {person.region or 'automatic'}")
         return DONE
 
     return with_cloud(arguments, run)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+import unicodedata
 from collections.abc import Callable
 from typing import Final
 
@@ -14,8 +15,8 @@ from typing import Final
 _ALPHABET: Final = "abcdefghijkmnpqrstuvwxyz23456789"
 _CHARACTERS: Final = 16
 _CODE: Final = re.compile(f"[{_ALPHABET}]{{{_CHARACTERS}}}")
-# Word processors and notes turn hyphens into dashes.
-_SEPARATOR: Final = re.compile(r"[\s\-\u2010-\u2015\u200b]")
+# Word processors and notes turn hyphens into dashes, and Japanese input methods into the long vowel mark.
+_SEPARATOR: Final = re.compile(r"[\s\-\u2010-\u2015\u200b\u2212\u30fc]")
 
 
 def new_random_code(entropy: Callable[[int], bytes]) -> str:
@@ -35,4 +36,4 @@ def hash_random_code(code: str) -> str:
 
 
 def _normalized(code: str) -> str:
-    return _SEPARATOR.sub("", code).lower()
+    return _SEPARATOR.sub("", unicodedata.normalize("NFKC", code)).lower()

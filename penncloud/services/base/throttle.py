@@ -17,6 +17,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Column, Row, RowKind, json_of
 from penncloud.store.table import Table
 
@@ -27,7 +28,9 @@ class TooManyAttempts(PennCloudError):
     advice = ""  # for the user, instead of the usual text
 
     def __init__(self, wait_s: float) -> None:
-        super().__init__(f"too many attempts; try again in {math.ceil(wait_s)} s")
+        super().__init__(
+            tr("too many attempts; try again in {seconds} s", seconds=math.ceil(wait_s))
+        )
         self.wait_s = wait_s
 
 

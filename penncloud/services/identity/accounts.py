@@ -21,6 +21,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row, Slot, Span, json_of, valid_until
 from penncloud.services.identity.credentials import (
@@ -45,13 +46,7 @@ from penncloud.services.identity.rows import (
     is_reserved,
     was_administrator_deleted,
 )
-from penncloud.store.table import (
-    Conflict,
-    IfVersion,
-    PutCell,
-    SubOperation,
-    Table,
-)
+from penncloud.store.table import Conflict, IfVersion, PutCell, SubOperation, Table
 
 ADMIN: Final = "admin"
 # Names with a special meaning (RFC 2142), which only administrators can create.
@@ -224,13 +219,15 @@ def is_valid_name(name: str) -> bool:
 def check_not_foreign(name: str, error: type[PennCloudError] = BadName) -> None:
     """Raise `error` if a result of `user_names.user_name` is still a mail address."""
     if "@" in name:
-        raise error(f"“{name[:100]}” is not an address in a domain of this cloud.")
+        raise error(tr("“{name}” is not an address in a domain of this cloud.", name=name[:100]))
 
 
 async def check_not_reserved(table: Table, name: str) -> None:
     """Raise NameTaken if this is the name of a deleted user or group, and has not been released."""
     if await is_reserved(table, name):
-        raise NameTaken(f"The name {name} was in use before. An administrator can release it.")
+        raise NameTaken(
+            tr("The name {name} was in use before. An administrator can release it.", name=name)
+        )
 
 
 async def find_account(table: Table, name: str) -> Account | None:
@@ -250,7 +247,7 @@ async def get_account(table: Table, name: str) -> Account:
     """Return the account with this name. Raises NoSuchAccount."""
     account = await find_account(table, name)
     if account is None:
-        raise NoSuchAccount(f"There is no account {name}.")
+        raise NoSuchAccount(tr("There is no account {name}.", name=name))
     return account
 
 
@@ -351,7 +348,7 @@ class Accounts:
         try:
             version = await self._row(name).put_if_version(ACCOUNT, 0, account)
         except Conflict as conflict:
-            raise NameTaken(f"The username {name} is taken.") from conflict
+            raise NameTaken(tr("The username {name} is taken.", name=name)) from conflict
         return msgspec.structs.replace(account, name=name, version=version)
 
     async def check_new(self, name: str, password: str) -> None:
@@ -364,16 +361,22 @@ class Accounts:
         check_not_foreign(name)
         if not is_valid_name(name):
             raise BadName(
-                "Usernames have 1 to 32 characters: lowercase letters, digits, '.', '_' and '-'. They start"
-                " with a letter, do not end with a dot and do not contain two dots in a row."
+                tr(
+                    "Usernames have 1 to 32 characters: lowercase letters, digits, '.', '_' and '-'. They"
+                    " start with a letter, do not end with a dot and do not contain two dots in a row."
+                )
             )
         if name in RESERVED and not reserved_names:
-            raise NameTaken(f"The username {name} is taken.")
+            raise NameTaken(tr("The username {name} is taken.", name=name))
         if await self.exists(name):
-            raise NameTaken(f"The username {name} is taken.")
+            raise NameTaken(tr("The username {name} is taken.", name=name))
         # The user would get the mail for this address.
         if kind := await find_name(self._table, name):
-            raise NameTaken(f"There is already a mail address {name} ({kind}).")
+            raise NameTaken(
+                tr("There is already a mail address {name} (group).", name=name)
+                if kind == "group"
+                else tr("There is already a mail address {name} (alias).", name=name)
+            )
         await check_not_reserved(self._table, name)
 
     async def exists(self, name: str) -> bool:
@@ -460,7 +463,7 @@ class Accounts:
         """Like `create_reset_token`, with a token of the caller."""
         account, now = await self._changeable(name), self._environment.now()
         if sent_to not in ("", account.recovery_address):
-            raise AccountChanged("The recovery address has been changed in the meantime.")
+            raise AccountChanged(tr("The recovery address has been changed in the meantime."))
         authority = await authority_of(self._table, creator, now)
         reset = ResetLink(_hash_token(token), now + valid_s, creator, authority, revokes)
         await self._row(name).mutate([account.if_unchanged, RESET_LINK.put(reset)])
@@ -496,7 +499,7 @@ class Accounts:
             is_right = hmac.compare_digest(found[0].token_hash, _hash_token(token))
             if is_right and self._environment.now() < found[0].expires:
                 return found
-        raise InvalidLink("This link has expired or was already used.")
+        raise InvalidLink(tr("This link has expired or was already used."))
 
     async def _find_reset(self, name: str) -> tuple[ResetLink, IfVersion] | None:
         slot = await self._row(name).read(RESET_LINK) if is_valid_name(name) else None
@@ -660,7 +663,9 @@ class Accounts:
         """
         account = await self._changeable(name)
         if version not in (None, account.version):
-            raise AccountChanged("The account has been changed in the meantime. Please try again.")
+            raise AccountChanged(
+                tr("The account has been changed in the meantime. Please try again.")
+            )
         kept = revocation.applied_to(account) if revocation else account
         changed = msgspec.structs.replace(kept, **changes)
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
@@ -678,7 +683,7 @@ class Accounts:
     async def _changeable(self, name: str) -> Account:
         account = await get_account(self._table, name)
         if account.is_leaving:
-            raise AccountLeaving(f"The account {name} is being deleted.")
+            raise AccountLeaving(tr("The account {name} is being deleted.", name=name))
         return account
 
     async def _begin_revocation(self, name: str, revocation: Revocation) -> Sequence[SubOperation]:

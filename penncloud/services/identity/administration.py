@@ -16,6 +16,7 @@ import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.records import RowCache
@@ -53,7 +54,7 @@ class OwnAccount(PennCloudError):
     """Administrators cannot lock themselves out, or remove their own second factor without their password."""
 
     def __init__(self) -> None:
-        super().__init__("You cannot do this with your own account.")
+        super().__init__(tr("You cannot do this with your own account."))
 
 
 class AlwaysAdministrator(PennCloudError):
@@ -180,7 +181,7 @@ class UserAdministration:
         """Raises NoSuchAccount."""
         found = await self._read(name, await self._quotas.default_quota())
         if found is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+            raise NoSuchAccount(tr("There is no account {name}.", name=name))
         return evolve(
             found, person=await self._people.get(name), groups=await self._groups.of(name)
         )
@@ -260,7 +261,7 @@ class UserAdministration:
             raise OwnAccount
         if name == ADMIN and not administrator:
             raise AlwaysAdministrator(
-                f"{ADMIN} is always an administrator. You can disable the account."
+                tr("{admin} is always an administrator. You can disable the account.", admin=ADMIN)
             )
         await self._accounts.set_administrator(name, administrator)
         action = f"{'grant' if administrator else 'remove'} administrator rights"
@@ -335,7 +336,9 @@ class UserAdministration:
         """Change some settings of a group. `outside` has results of `user_name`, so no local address."""
         for each in changes.get("outside", ()):
             if "@" not in each:
-                raise BadGroup(f"“{each[:100]}” is not a mail address outside this cloud.")
+                raise BadGroup(
+                    tr("“{text}” is not a mail address outside this cloud.", text=each[:100])
+                )
         old = await self._groups.get(name)
         group = await self._groups.update(name, **changes)
         before, after = (msgspec.structs.asdict(public_group(each)) for each in (old, group))
@@ -382,7 +385,7 @@ class OwnGroups:
         for group in await self._groups.find_all([name] if is_valid_name(name) else []):
             if self._user in group.members:
                 return group
-        raise NoSuchGroup(f"You are not in a group {name}.")
+        raise NoSuchGroup(tr("You are not in a group {name}.", name=name))
 
     async def add_members(self, name: str, users: Sequence[str]) -> Group:
         """Raises NotAllowed, NoSuchAccount."""
@@ -394,7 +397,7 @@ class OwnGroups:
         group = await self._managed(name)
         check_not_foreign(user)
         if user in group.managers:
-            raise NotAllowed("Only an administrator can remove a manager.")
+            raise NotAllowed(tr("Only an administrator can remove a manager."))
         if user not in group.members:
             return group  # It can be any text, which must not get into the audit log.
         return await self._admin.remove_members(self._user, name, [user], is_delegated=True)
@@ -402,7 +405,7 @@ class OwnGroups:
     async def _managed(self, name: str) -> Group:
         group = await self.get(name)
         if self._user not in group.managers:
-            raise NotAllowed(f"Only the managers of {name} can change its members.")
+            raise NotAllowed(tr("Only the managers of {name} can change its members.", name=name))
         return group
 
 

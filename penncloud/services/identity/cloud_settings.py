@@ -8,6 +8,7 @@ from typing import Final, Literal, TypedDict, Unpack, get_args
 import msgspec
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import trc
 from penncloud.platform.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -134,7 +135,9 @@ class CloudSettings:
         new = msgspec.structs.replace(old, **changes)
         if new != old:
             if (new.sign_up, new.default_quota_bytes) != (old.sign_up, old.default_quota_bytes):
-                await self._migrations.require_upgrade("these settings")
+                await self._migrations.require_upgrade(
+                    trc("what older servers would ignore", "these settings")
+                )
                 accounts = _AccountSettings(new.sign_up, new.default_quota_bytes)
                 operations.append(_SETTINGS.put(accounts))
             if new.meeting_service != old.meeting_service:

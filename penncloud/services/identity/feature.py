@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from attrs import define
 
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.declarations import (
     ExportedFile,
     Feature,
@@ -50,7 +51,7 @@ from penncloud.services.identity.rows import GROUP_ROW, USER_INDEX_ROW, USER_ROW
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import Table
 
-PERSON: Final = ResultKind("person", "People", "account", scope=ACCOUNT_SCOPE)
+PERSON: Final = ResultKind("person", tr("People"), "account", scope=ACCOUNT_SCOPE)
 # Further people that a search reads, because some are disabled or lack one of the other words.
 _SPARE: Final = 40
 
@@ -124,7 +125,7 @@ class IdentityFeature(Feature):
             yield small_file("photo.jpg", photo.content)
 
     def inheritance(self) -> Inheritance:
-        return Inheritance(deleted=("memberships",))
+        return Inheritance(deleted=(trc("data of a deleted account", "memberships"),))
 
     async def delete(self, owner: str) -> None:
         await self._groups.forget(owner)
@@ -150,6 +151,8 @@ class IdentityFeature(Feature):
             "name": name,
             "full_name": person.full_name,
             "time_zone": person.time_zone,
+            "language": person.language,
+            "region": person.region,
             "created": utc_time(account.created),
             "last_login": utc_time(last_login) if last_login else None,
             "administrator": account.is_admin,
@@ -187,5 +190,7 @@ def _result(person: Person, domain: str) -> Result:
     address = f"{person.name}@{domain}"
     if person.is_group:
         url = f"/mail/compose?to={quote(address)}"
-        return Result(PERSON.name, person.name, url, place=f"Group · {address}")
+        return Result(
+            PERSON.name, person.name, url, place=translate(tr("Group · {address}", address=address))
+        )
     return Result(PERSON.name, person.label, f"/chat/with/{person.name}", place=address)

@@ -29,6 +29,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.concurrency import both, gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.migrations import Migrations
@@ -50,12 +51,7 @@ from penncloud.services.base.records import (
 from penncloud.services.base.rights import Right
 from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
 from penncloud.services.identity.audiences import AUDIENCE, Audiences
-from penncloud.services.identity.groups import (
-    INDEX_MEMBERSHIPS,
-    Groups,
-    find_group,
-    group_members,
-)
+from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
 from penncloud.services.identity.rows import GROUP_ROW, Group
 from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation, Table
 
@@ -389,10 +385,10 @@ class Grants:
         `replaces` is another item, whose grant ends and passes on its makers. An expired grant counts as new.
         """
         if grantee == owner:
-            raise CannotGrant("the owner has all rights")
+            raise CannotGrant(tr("the owner has all rights"))
         is_group = not await self._accounts.exists(grantee)
         if is_group and await find_group(self._table, grantee) is None:
-            raise CannotGrant(f"there is no user or group “{grantee[:100]}”")
+            raise CannotGrant(tr("there is no user or group “{grantee}”", grantee=grantee[:100]))
         grant = Grant(self._environment.now(), can_edit, owner, item, grantee, is_group, maker)
         items = [item, replaces] if replaces else [item]
         read = await gather(self._read(feature, owner, each, _stored_name(grant)) for each in items)
@@ -404,7 +400,13 @@ class Grants:
         if live and live.can_edit == can_edit and live.terms != grant.terms:
             grant = msgspec.structs.replace(grant, created=live.created)
         if old[0] is None and len(await self.given(feature, owner)) >= MAX_GRANTS:
-            raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
+            raise CannotGrant(
+                trn(
+                    "at most {count} share is possible",
+                    "at most {count} shares are possible",
+                    MAX_GRANTS,
+                )
+            )
         await self._put(feature, grant, had_limits=_stored_name(grant) in limits)
         if replaces:
             await self.revoke(feature, owner, replaces, grantee)
@@ -415,7 +417,13 @@ class Grants:
     ) -> None:
         """Let an audience edit an item. Raises CannotGrant."""
         if len(await self.given(feature, owner)) >= MAX_GRANTS:
-            raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
+            raise CannotGrant(
+                trn(
+                    "at most {count} share is possible",
+                    "at most {count} shares are possible",
+                    MAX_GRANTS,
+                )
+            )
         now, terms = self._environment.now(), Terms(label=label)
         await self._put(
             feature, Grant(now, True, owner, item, AUDIENCE, True, terms=terms, audience=audience)

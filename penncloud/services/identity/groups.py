@@ -13,6 +13,7 @@ from typing import Final, TypedDict, Unpack
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trc, trn
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -31,11 +32,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.rows import GROUP_ROW, GROUPS, Group, find_name
-from penncloud.store.table import (
-    Conflict,
-    Table,
-    Unavailable,
-)
+from penncloud.store.table import Conflict, Table, Unavailable
 from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 
 MEMBERSHIP_ROWS: Final = RowKind(
@@ -123,11 +120,11 @@ class Groups:
         """
         check_not_foreign(name)
         if not is_valid_name(name):
-            raise BadName("Group names have lowercase letters, digits, “.”, “_” and “-”.")
+            raise BadName(tr("Group names have lowercase letters, digits, “.”, “_” and “-”."))
         if await self._accounts.exists(name):
-            raise NameTaken(f"There is already a user {name}.")
+            raise NameTaken(tr("There is already a user {name}.", name=name))
         if await find_name(self._table, name) == "alias":
-            raise NameTaken(f"There is already an alias {name}.")
+            raise NameTaken(tr("There is already an alias {name}.", name=name))
         if await find_group(self._table, name) is None:
             await check_not_reserved(self._table, name)
         await self._check_accounts(members)
@@ -135,7 +132,7 @@ class Groups:
         try:
             await self._store(name, 0, group)
         except Conflict as conflict:
-            raise NameTaken(f"There is already a group {name}.") from conflict
+            raise NameTaken(tr("There is already a group {name}.", name=name)) from conflict
         return group
 
     async def get(self, name: str) -> Group:
@@ -238,7 +235,7 @@ class Groups:
         members = set(changes.get("members", group.members))
         await self._check_accounts(members - {*group.members})
         if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
-            raise BadGroup(f"{min(strangers)} is not a member of {name}.")
+            raise BadGroup(tr("{user} is not a member of {name}.", user=min(strangers), name=name))
         outside = _outside_addresses(changes.get("outside", group.outside))
         joined = _with_members(group, members)
         changed = _with_roles(
@@ -248,7 +245,9 @@ class Groups:
         changed = msgspec.structs.replace(changed, **{**settings, "outside": outside})
         # Version 0.3 drops the fields that it does not know.
         if changed != Group(changed.members, changed.description, changed.quota, name=name):
-            await self._migrations.require_upgrade("these settings")
+            await self._migrations.require_upgrade(
+                trc("what older servers would ignore", "these settings")
+            )
         await self._store(name, version, changed)
         return changed
 
@@ -308,7 +307,7 @@ class Groups:
     async def _read(self, name: str) -> tuple[Group, int]:
         slot = await self._row.read(GROUPS[name]) if is_valid_name(name) else None
         if slot is None or slot.value is None:
-            raise NoSuchGroup(f"There is no group {name}.")
+            raise NoSuchGroup(tr("There is no group {name}.", name=name))
         return slot.value, slot.version
 
 
@@ -347,5 +346,11 @@ def _outside_addresses(addresses: Collection[str]) -> tuple[str, ...]:
     """Return one spelling of each address. Raises BadAddress, BadGroup."""
     spellings = {comparable(each): str(parse_address(each)) for each in addresses}
     if len(spellings) > MAX_OUTSIDE_MEMBERS:
-        raise BadGroup(f"A group has at most {MAX_OUTSIDE_MEMBERS} outside members.")
+        raise BadGroup(
+            trn(
+                "A group has at most {count} outside member.",
+                "A group has at most {count} outside members.",
+                MAX_OUTSIDE_MEMBERS,
+            )
+        )
     return tuple(spellings[key] for key in sorted(spellings))

@@ -10,6 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.services.identity.accounts import authority_of
 from penncloud.store.table import Conflict, Table
@@ -81,12 +82,12 @@ class Invitations:
         """Reserve an invitation for creating the account `name`. Raises InvalidInvitation."""
         record, version = await self._find(token)
         if record.reserved_for not in ("", name):
-            raise InvalidInvitation("This invitation has already been used.")
+            raise InvalidInvitation(tr("This invitation has already been used."))
         reserved = msgspec.structs.replace(record, reserved_for=name)
         try:
             await self._row.put_if_version(_INVITATIONS[_id_of(token)], version, reserved)
         except Conflict as conflict:
-            raise InvalidInvitation("This invitation has already been used.") from conflict
+            raise InvalidInvitation(tr("This invitation has already been used.")) from conflict
 
     async def delete(self, token: str) -> None:
         """Delete an invitation, because the account exists."""
@@ -105,7 +106,7 @@ class Invitations:
         slot = await self._row.read(_INVITATIONS[_id_of(token)])
         if slot.value is not None and await self._is_valid(slot.value):
             return slot.value, slot.version
-        raise InvalidInvitation("This invitation is no longer valid. Please ask for a new one.")
+        raise InvalidInvitation(tr("This invitation is no longer valid. Please ask for a new one."))
 
     async def _is_valid(self, record: _StoredInvitation) -> bool:
         now = self._environment.now()

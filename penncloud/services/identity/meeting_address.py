@@ -7,6 +7,7 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trn
 
 MAX_CHARACTERS: Final = 200
 # A host with a port, as in meet.example.org:8443, has no scheme.
@@ -24,28 +25,46 @@ def parse_meeting_service(text: str) -> str:
     if text.lower() in ("", "none"):
         return ""
     if len(text) > MAX_CHARACTERS:
-        raise BadMeetingService(f"The address can have at most {MAX_CHARACTERS} characters.")
-    no_address = BadMeetingService(f"“{text}” is not an address such as https://meet.example.org.")
+        raise BadMeetingService(
+            trn(
+                "The address can have at most {count} character.",
+                "The address can have at most {count} characters.",
+                MAX_CHARACTERS,
+            )
+        )
+    no_address = BadMeetingService(
+        tr("“{text}” is not an address such as https://meet.example.org.", text=text)
+    )
     try:
         url = urlsplit(text if _SCHEME.match(text) else f"https://{text.lstrip('/')}")
         host, port = (url.hostname or "").encode("idna").decode(), url.port
     except ValueError as error:
         raise no_address from error
     if url.scheme not in ("http", "https"):
-        raise BadMeetingService("The address of a meeting service begins with https:// or http://.")
+        raise BadMeetingService(
+            tr("The address of a meeting service begins with https:// or http://.")
+        )
     if not _HOST.fullmatch(host) or not text.isprintable() or " " in text:
         raise no_address
     if "@" in url.netloc:
-        raise BadMeetingService("The address cannot have a username or password. All would see it.")
+        raise BadMeetingService(
+            tr("The address cannot have a username or password. All would see it.")
+        )
     host = f"[{host}]" if ":" in host else host
     origin = f"{url.scheme}://{host}:{port}" if port else f"{url.scheme}://{host}"
     folder, _, last = quote(re.sub("/+", "/", url.path), safe="/%").rpartition("/")
     service = f"{origin}{folder}/"
     if last:
         raise BadMeetingService(
-            f"“{last}” looks like a room. Enter {service} without it, or {service}{last}/ if the names of"
-            " rooms follow that path."
+            tr(
+                "“{room}” looks like a room. Enter {service} without it, or {service}{room}/ if the "
+                "names of rooms follow that path.",
+                room=last,
+                service=service,
+            )
         )
     if url.query or url.fragment:
-        raise BadMeetingService(f"The name of a room cannot follow “?” or “#”. Enter {service}")
+        raise BadMeetingService(
+            tr("The name of a room cannot follow “?” or “#”. Enter {service}", service=service)
+        )
     return service

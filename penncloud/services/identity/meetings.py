@@ -13,6 +13,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.cloud_settings import CloudSettings
 
 _ROOM_BYTES: Final = 16
@@ -36,7 +37,9 @@ class Meetings:
         """Return the address of a room that nobody can guess. Raises NoMeetingService and Unavailable."""
         service = (await self._settings.stored()).meeting_service
         if not service:
-            raise NoMeetingService("No meeting service is set up. An administrator can name one.")
+            raise NoMeetingService(
+                tr("No meeting service is set up. An administrator can name one.")
+            )
         # Jitsi ignores the case of a name.
         name = base64.b32encode(self._entropy(_ROOM_BYTES)).decode().rstrip("=").lower()
         return service + name

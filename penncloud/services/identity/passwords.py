@@ -15,6 +15,7 @@ from argon2.exceptions import InvalidHashError, VerificationError
 
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.fair_queue import FairQueue
 
 # NIST SP 800-63B recommends a minimum length instead of composition rules.
@@ -23,7 +24,7 @@ MIN_CHARACTERS: Final = 8
 MAX_BYTES: Final = 1024
 # The first password of `admin` in a cluster that is reachable from its own machine only.
 DEFAULT_PASSWORD: Final = "password"
-COMMON_WARNING: Final = "The password is one of the most common. Ask the user to change it."
+COMMON_WARNING: Final = tr("The password is one of the most common. Ask the user to change it.")
 _MAX_CONCURRENT_HASHES: Final = 2
 # The list of common passwords leaves out runs and repetitions, such as 87654321 and abababab.
 _RUNS: Final = "01234567890 abcdefghijklmnopqrstuvwxyz qwertyuiop asdfghjkl"
@@ -41,20 +42,35 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
     administrator of a cloud that other machines cannot reach.
     """
     if len(password) < MIN_CHARACTERS:
-        raise BadPassword(f"Passwords need at least {MIN_CHARACTERS} characters.")
+        raise BadPassword(
+            trn(
+                "Passwords need at least {count} character.",
+                "Passwords need at least {count} characters.",
+                MIN_CHARACTERS,
+            )
+        )
     if len(password.encode()) > MAX_BYTES:
-        raise BadPassword(f"Passwords can have at most {MAX_BYTES} bytes.")
+        raise BadPassword(
+            trn(
+                "Passwords can have at most {count} byte.",
+                "Passwords can have at most {count} bytes.",
+                MAX_BYTES,
+            )
+        )
     if password.casefold() in (name.casefold(), DEFAULT_PASSWORD):
-        raise BadPassword("This password is too easy to guess.")
+        raise BadPassword(tr("This password is too easy to guess."))
     if not may_be_common and _is_common(password.lower()):
         raise BadPassword(
-            "This password is too easy to guess: it is one of the most common. Try a few unrelated words."
+            tr(
+                "This password is too easy to guess: it is one of the most common. Try a few "
+                "unrelated words."
+            )
         )
 
 
 def password_warning(password: str) -> str:
     """Return what to tell an administrator who has given somebody this password, or ""."""
-    return COMMON_WARNING if _is_common(password.lower()) else ""
+    return str(COMMON_WARNING) if _is_common(password.lower()) else ""
 
 
 def _is_common(password: str) -> bool:

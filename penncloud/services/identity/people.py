@@ -25,6 +25,7 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.migrations import Migration, Migrations
@@ -58,11 +59,7 @@ from penncloud.services.identity.profiles import (
     words_of,
 )
 from penncloud.services.identity.rows import USER_ROWS, group_version
-from penncloud.store.table import (
-    SubOperation,
-    Table,
-    Unavailable,
-)
+from penncloud.store.table import SubOperation, Table, Unavailable
 
 FOLLOW_PROFILE: Final = JobKind(
     "directory", "Copies the profile of a user to the directory.", is_per_owner=True
@@ -172,13 +169,13 @@ class People:
     async def _change(self, name: str, changes: dict[str, str], *more: SubOperation) -> Person:
         """Change fields of a profile, and execute `more` operations in the same mutation."""
         if not is_valid_name(name):
-            raise NoSuchAccount(f"There is no account {name}.")
+            raise NoSuchAccount(tr("There is no account {name}.", name=name))
         row = USER_ROWS.open(self._table, name)
         stored, profile = await row.read_many((ACCOUNT, PROFILE))
         if (account := stored.value) is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+            raise NoSuchAccount(tr("There is no account {name}.", name=name))
         if account.is_leaving:
-            raise AccountLeaving(f"The account {name} is being deleted.")
+            raise AccountLeaving(tr("The account {name} is being deleted.", name=name))
         old = person_of(name, profile.value)
         new = msgspec.structs.replace(old, **changes)
         if new != old:

@@ -16,7 +16,7 @@ import regex
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import find_language, find_region, names_of
 from penncloud.services.base.records import MARK, TEXT, Column, RowKind, json_of
@@ -142,12 +142,18 @@ def check_full_name(text: str) -> str:
     """Return a name without superfluous spaces and invisible marks. It can be empty. Raises BadProfile."""
     name = " ".join(unicodedata.normalize("NFC", _INVISIBLE.sub("", text[:10_000])).split())
     if len(name) > MAX_FULL_NAME_CHARS:
-        raise BadProfile(f"enter a name of up to {MAX_FULL_NAME_CHARS} characters")
+        raise BadProfile(
+            trn(
+                "enter a name of up to {count} character",
+                "enter a name of up to {count} characters",
+                MAX_FULL_NAME_CHARS,
+            )
+        )
     if any(unicodedata.category(each) in ("Cc", "Cs") for each in name):
-        raise BadProfile("the name cannot contain control characters")
+        raise BadProfile(tr("the name cannot contain control characters"))
     # It could look like the address of somebody else.
     if "@" in unicodedata.normalize("NFKC", name):
-        raise BadProfile("the name cannot contain “@”")
+        raise BadProfile(tr("the name cannot contain “@”"))
     return name if name.strip("\u200c\u200d ") else ""
 
 
@@ -182,8 +188,11 @@ def check_time_zone(text: str) -> str:
     ]
     if len({each.partition("/")[0] for each in cities}) != 1:
         raise BadProfile(
-            f"“{text.strip()[:100]}” is not a time zone. Zones are named after one city each: "
-            "choose the one with your time, such as Europe/Berlin or America/New_York"
+            tr(
+                "“{text}” is not a time zone. Zones are named after one city each: choose the one "
+                "with your time, such as Europe/Berlin or America/New_York",
+                text=text.strip()[:100],
+            )
         )
     return max(cities, key=len)
 

@@ -10,6 +10,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
@@ -80,7 +81,7 @@ class LinkAdministration:
         """Return the first links behind a `position`, of all owners or one. Raises NoSuchAccount."""
         table = self._table
         if owner and not (await find_account(table, owner) or await find_group(table, owner)):
-            raise NoSuchAccount(f"There is no user or group {owner}.")
+            raise NoSuchAccount(tr("There is no user or group {owner}.", owner=owner))
         pages = await gather(each.following(position, limit, owner) for each in self._sources)
         return sorted((x for page in pages for x in page), key=lambda x: x.position)[:limit]
 
@@ -99,4 +100,4 @@ class LinkAdministration:
         for source in self._sources:
             if link := await source.find(text.strip()):
                 return source, link
-        raise UnknownLink("this link does not exist")
+        raise UnknownLink(tr("this link does not exist"))

@@ -15,20 +15,14 @@ from typing import TypeVar
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Listed, Size, tr
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import USED, Column, RowKind, Slot
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.groups import find_group
-from penncloud.store.table import (
-    Conflict,
-    LimitExceeded,
-    PutCell,
-    SubOperation,
-    Table,
-)
+from penncloud.store.table import Conflict, LimitExceeded, PutCell, SubOperation, Table
 from penncloud.store.wire.limits import MAX_COUNTER
 
 _V = TypeVar("_V")
@@ -84,15 +78,24 @@ class Usage:
 
     def refusal(self, parts: Mapping[str, int]) -> QuotaExceeded:
         """Return the error for the user whose space this is. `parts` names what takes the space."""
-        taken = ", ".join(f"{name} {size_text(size)}" for name, size in parts.items() if size)
+        taken = Listed.of(
+            (Listed.of((name, Size(size)), " ") for name, size in parts.items() if size), ", "
+        )
         if not taken:
             return QuotaExceeded(
-                f"there is not enough space: you have {size_text(self.quota)}; ask the "
-                "administrator for more"
+                tr(
+                    "there is not enough space: you have {quota}; ask the administrator for more",
+                    quota=Size(self.quota),
+                )
             )
         return QuotaExceeded(
-            f"there is not enough space: {size_text(self.free)} of {size_text(self.quota)} are "
-            f"free (used: {taken}); delete what you do not need, or ask the administrator for more"
+            tr(
+                "there is not enough space: {free} of {quota} are free (used: {taken}); delete what "
+                "you do not need, or ask the administrator for more",
+                free=Size(self.free),
+                quota=Size(self.quota),
+                taken=taken,
+            )
         )
 
 

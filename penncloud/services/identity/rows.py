@@ -11,6 +11,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.records import MARK, TEXT, RowKind, json_of
 from penncloud.store.table import Subscription, Table
@@ -69,10 +70,10 @@ class Deletion(msgspec.Struct, frozen=True, omit_defaults=True):
     def state(self) -> str:
         """The stage in words for administrators."""
         if self.stage == "deleted":
-            return "deleted"
+            return trc("account", "deleted")
         if self.heir and self.stage != "deleting":
-            return f"transferring to {self.heir}"
-        return "deleting"
+            return tr("transferring to {heir}", heir=self.heir)
+        return trc("account", "deleting")
 
 
 USER_ROWS: Final = RowKind("user/{owner}", "An account, with everything that it needs to log in.")

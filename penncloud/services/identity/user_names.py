@@ -8,11 +8,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import comparable, lower_domain
 
 # Longer texts are not names or addresses (RFC 5321 4.5.3.1.3 allows 256 bytes), so they are not examined.
 _MAX_CHARS: Final = 1000
-_QUOTES: Final = "\"'\u2018\u2019“”„«»"
+_QUOTES: Final = "\"'\u2018\u2019“”„«»「」『』"
 # The address in `Name <address>`, `Name (address)` and `Name [mailto:address]`.
 _BRACKETED: Final = re.compile(r"<([^<>@]*+@[^<>]*+)>|[(\[]([^()\[\]@]*+@[^()\[\]]*+)[)\]]")
 # A name in quotes before an address, which can contain commas.
@@ -46,7 +47,7 @@ def bare_address(text: str) -> str:
         return text
     if text.isascii() and text.isalnum():
         return text.lower()
-    text = _visible(text)
+    text = plain_signs(text)
     found = _BRACKETED.search(text)
     if found is not None and not text[found.end() :].strip(" ,;"):
         text = found[1] or found[2]
@@ -58,15 +59,15 @@ def user_names(text: str, domains: Sequence[str]) -> list[str]:
 
     They are separated by spaces, commas, semicolons or lines.
     """
-    text = _QUOTED_NAME.sub(",", _visible(_WRITTEN_NAME.sub(",", text)).replace("、", ","))
+    text = _QUOTED_NAME.sub(",", plain_signs(_WRITTEN_NAME.sub(",", text)).replace("、", ","))
     parts = [part for part in re.split(r"[;\r\n]", text) if part.strip()]
     entries = (each for part in parts for each in _entries(part, domains, len(parts) > 1))
     return list(dict.fromkeys(name for each in entries if (name := user_name(each, domains))))
 
 
-def _visible(text: str) -> str:
+def plain_signs(text: str) -> str:
     """Return a text with plain spaces and letters, and without the invisible marks of pasted text."""
-    normal = unicodedata.normalize("NFKC", text)
+    normal = unicodedata.normalize("NFKC", text).replace("。", ".")
     return "".join(each for each in normal if unicodedata.category(each) != "Cf")
 
 
@@ -100,6 +101,10 @@ def _is_person(text: str) -> bool:
 
 def _ambiguous(name: str, address: str) -> AmbiguousNames:
     return AmbiguousNames(
-        f"is “{name.strip()[:100]} <{address[:100]}>” one person or several? Leave out the name before the"
-        " address, and put commas between the users"
+        tr(
+            "is “{text} <{address}>” one person or several? Leave out the name before the "
+            "address, and put commas between the users",
+            text=name.strip()[:100],
+            address=address[:100],
+        )
     )

@@ -13,6 +13,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, speaking, tr, translate, trn
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.common import Common
@@ -28,16 +29,6 @@ from penncloud.services.joining.standing import Standing
 # be shown again.
 MAX_CHANGES_IN_REQUEST: Final = 2000
 _PEOPLE_AT_ONCE: Final = 8
-_MAIL: Final = """Hello {label},
-
-you have a new account at {cloud}. Your username is {name}.
-
-Choose your password within two weeks:
-
-{link}
-
-If the link has expired, ask for a new one at {cloud}/forgot
-"""
 
 # Sends a mail: address, subject and text.
 Send = Callable[[str, str, str], Awaitable[None]]
@@ -100,14 +91,24 @@ class Imports:
         changes = sum(each.action in ("create", "update") for each in people)
         if options.is_request and changes > MAX_CHANGES_IN_REQUEST:
             raise BadList(
-                f"this list adds or changes {changes:,} people, and there is time for"
-                f" {MAX_CHANGES_IN_REQUEST:,}; divide it, or use the command “penncloud user import”"
+                trn(
+                    "this list adds or changes {count} person, and there is time for {limit};"
+                    " divide it, or use the command “penncloud user import”",
+                    "this list adds or changes {count} people, and there is time for {limit};"
+                    " divide it, or use the command “penncloud user import”",
+                    changes,
+                    count=Number(changes, has_commas=True),
+                    limit=Number(MAX_CHANGES_IN_REQUEST, has_commas=True),
+                )
             )
         for each, row in zip(people, listed.people, strict=True):
             takes_mail = bool(each.email) and Standing.NO_MAIL not in row.standing
             each.mailed = options.sends_mail and each.invited and takes_mail
         return ImportReport(
-            people, planner.new_groups, listed.unused_columns, listed.notes.sentences()
+            people,
+            planner.new_groups,
+            listed.unused_columns,
+            [translate(each) for each in listed.notes.sentences()],
         )
 
     async def run(
@@ -171,10 +172,25 @@ class Imports:
         name, token = person.username, self._common.environment.entropy(24).hex()
         link = reset_link(cloud_url, name, token)
         if person.mailed:
-            text = _MAIL.format(
-                label=person.full_name or name, name=name, cloud=cloud_url, link=link
+            paragraphs = (
+                tr("Hello {name},", name=person.full_name or name),
+                tr(
+                    "you have a new account at {cloud}. Your username is {name}.",
+                    cloud=cloud_url,
+                    name=name,
+                ),
+                tr("Choose your password within two weeks:"),
+                link,
+                tr(
+                    "If the link has expired, ask for a new one at {url}", url=f"{cloud_url}/forgot"
+                ),
             )
-            await self._send(person.email, f"Your account at {self._common.cluster.domain}", text)
+            with speaking(await self._common.locales.of(name)):
+                subject = translate(
+                    tr("Your account at {domain}", domain=self._common.cluster.domain)
+                )
+                text = "\n\n".join(map(translate, paragraphs)) + "\n"
+            await self._send(person.email, subject, text)
         await self._common.accounts.put_reset_token(name, token, VALID_S, actor)
         person.link = link
 

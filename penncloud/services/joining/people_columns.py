@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.headed_tables import HeadedTable, Record
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.joining.standing import plain_word, read_standing, tells_standing
@@ -67,7 +68,9 @@ def column_kinds(table: HeadedTable, rows: Sequence[Record], notes: ImportNotes)
         if len(with_addresses) == 1:
             kinds[with_addresses[0]] = "address"
             name = table.column_name(with_addresses[0])
-            notes.add(table.header.line, f"the column {name} was read as the mail address")
+            notes.add(
+                table.header.line, tr("the column {name} was read as the mail address", name=name)
+            )
     for index, kind in enumerate(kinds):
         if kind == "aliases" and not any("@" in row.cells[index] for row in rows):
             kinds[index] = ""

@@ -11,13 +11,14 @@ from typing import Final
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, message_of, tr, trn
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, parse_address
 from penncloud.services.formats.csv_tables import decode_table, read_rows
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.headed_tables import HeadedTable, Record, find_table
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.identity.accounts import is_valid_name
-from penncloud.services.identity.user_names import user_name
+from penncloud.services.identity.user_names import plain_signs, user_name
 from penncloud.services.joining.people_columns import column_kinds, count_headings, plain_heading
 from penncloud.services.joining.standing import Standing, read_standing
 from penncloud.services.mail.message.typed_addresses import MAX_TYPED_BYTES, read_typed
@@ -25,6 +26,7 @@ from penncloud.services.mail.message.typed_addresses import MAX_TYPED_BYTES, rea
 MAX_PEOPLE: Final = 5000
 MAX_LIST_BYTES: Final = 2 * 1024 * 1024
 _MAX_CELL_CHARS: Final = 2000
+_WIDE_AT: Final = "\N{FULLWIDTH COMMERCIAL AT}"
 _SUFFIX: Final = re.compile(
     r"(?i)(?:[js]r|i{2,3}|iv|(?:ph|ed|psy|pharm)\.? ?d|m\.?d|[bm]\.?sc|esq|inc|ltd|llc)\.?"
 )
@@ -70,15 +72,22 @@ def read_people(source: str | bytes, domains: Sequence[str]) -> PeopleList:
     notes = ImportNotes()
     text = source if isinstance(source, str) else decode_table(source, notes)
     if len(text) > MAX_LIST_BYTES:
-        raise BadList("the list is too long; divide it")
+        raise BadList(tr("the list is too long; divide it"))
     if table := find_table(text, count_headings):
         people, unused = _in_table(table, domains, notes)
     else:
         people, unused = list(islice(_pasted(text, domains, notes), MAX_PEOPLE + 1)), []
     if len(people) > MAX_PEOPLE:
-        raise BadList(f"a list can have up to {MAX_PEOPLE:,} people; divide it")
+        raise BadList(
+            trn(
+                "a list can have up to {count} person; divide it",
+                "a list can have up to {count} people; divide it",
+                MAX_PEOPLE,
+                count=Number(MAX_PEOPLE, has_commas=True),
+            )
+        )
     if not people:
-        raise BadList("there is nobody in this list")
+        raise BadList(tr("there is nobody in this list"))
     return PeopleList(people, unused, notes)
 
 
@@ -97,7 +106,10 @@ def _in_table(
     kinds = column_kinds(table, list(islice(table.records(ImportNotes()), MAX_PEOPLE)), notes)
     if "address" not in kinds and "username" not in kinds:
         raise BadList(
-            f"the headings in line {table.header.line} need a column “email” or “username”"
+            tr(
+                "the headings in line {line} need a column “email” or “username”",
+                line=table.header.line,
+            )
         )
     unused = {i: each[:100] for i, each in enumerate(table.headings) if each and not kinds[i]}
     headings, people = list(map(plain_heading, table.headings)), []
@@ -109,7 +121,9 @@ def _in_table(
             if not cell or row.is_too_long:
                 continue
             if not kind:
-                notes.add(row.line, f"column {index + 1} has no heading, and is ignored")
+                notes.add(
+                    row.line, tr("column {column} has no heading, and is ignored", column=index + 1)
+                )
             elif kind in ("name", "first", "last", "groups"):
                 table.check_words(row, index, notes)
             elif kind != "standing":
@@ -117,7 +131,10 @@ def _in_table(
             elif (said := read_standing(headings[index], cell, headings)) is not None:
                 standing |= said
             else:
-                notes.add(row.line, f"the value of {table.column_name(index)} has no effect")
+                notes.add(
+                    row.line,
+                    tr("the value of {column} has no effect", column=table.column_name(index)),
+                )
         person = _in_row(row, kinds, domains, notes)
         if _ENTRA_GUEST in person.address.lower():
             standing |= Standing.NO_MAIL
@@ -143,10 +160,10 @@ def _in_row(
     try:
         if row.is_too_long:
             raise _BadRow(
-                "this row has more cells than the headings; put quotes around text with commas"
+                tr("this row has more cells than the headings; put quotes around text with commas")
             )
         if any(len(text) > _MAX_CELL_CHARS for texts in cells.values() for text in texts):
-            raise _BadRow("a cell of this row is too long")
+            raise _BadRow(tr("a cell of this row is too long"))
         entries = [NamedAddress("", each) for each in cells["username"] if "@" not in each]
         for cell in cells["address"] + [each for each in cells["username"] if "@" in each]:
             entries += _addresses(cell)
@@ -155,18 +172,23 @@ def _in_row(
         if any(
             "@" in each and each not in own for each in re.split(r"""[\s,;:+|"\[\]]""", aliases)
         ):
-            notes.add(row.line, "aliases are not created; add them with “penncloud alias set”")
+            notes.add(row.line, tr("aliases are not created; add them with “penncloud alias set”"))
         return _person(row.line, name, entries, domains, notes, groups=tuple(filter(None, groups)))
     except _BadRow as error:
-        return Listed(row.line, full_name=name[:100], problem=str(error))
+        return Listed(row.line, full_name=name[:100], problem=message_of(error))
+
+
+def _narrow(text: str) -> str:
+    """Change only text with a wide address, because some names need their special characters."""
+    return plain_signs(text) if _WIDE_AT in text else text
 
 
 def _addresses(cell: str) -> Sequence[NamedAddress]:
     """Return the addresses in a cell. Google separates several with three colons. Raises _BadRow."""
-    typed = read_typed(cell.replace(":::", ";"))
+    typed = read_typed(_narrow(cell).replace(":::", ";"))
     is_unclear = any(not each.word for each in typed.questions)
     if is_unclear or not typed.entries or any("@" not in each.address for each in typed.entries):
-        raise _BadRow(f"“{cell[:100]}” is not a mail address")
+        raise _BadRow(tr("“{cell}” is not a mail address", cell=cell[:100]))
     return typed.entries
 
 
@@ -188,20 +210,26 @@ def _person(
             username = username or found
             if found != username:
                 notes.add(
-                    line, "a further address in this cloud is ignored; it can become an alias"
+                    line, tr("a further address in this cloud is ignored; it can become an alias")
                 )
         elif not address:
             try:
                 parsed = parse_address(each.address)
                 if "." not in parsed.domain:
-                    raise BadAddress("its domain is incomplete")
+                    raise BadAddress(tr("its domain is incomplete"))
             except BadAddress as error:
-                raise _BadRow(f"“{each.address[:100]}” is not a mail address: {error}") from error
+                raise _BadRow(
+                    tr(
+                        "“{address}” is not a mail address: {reason}",
+                        address=each.address[:100],
+                        reason=error,
+                    )
+                ) from error
             address = str(parsed)
         elif each.address.lower() != address.lower():
-            notes.add(line, "only the first of several outside addresses is used")
+            notes.add(line, tr("only the first of several outside addresses is used"))
     if not username and not address:
-        raise _BadRow("this row has no mail address and no username")
+        raise _BadRow(tr("this row has no mail address and no username"))
     # Address books have the address in the place of a missing name.
     return Listed(line, username, "" if "@" in name else name, address, groups)
 
@@ -212,9 +240,9 @@ def _given_name_first(line: int, name: str, notes: ImportNotes) -> str:
     if not first or "," in first or _SUFFIX.fullmatch(first):
         return name
     if " " in last and not last.isupper() and _DEGREES.fullmatch(first):
-        notes.add(line, "the capitals after the name were read as a degree")
+        notes.add(line, tr("the capitals after the name were read as a degree"))
         return name
-    notes.add(line, "the name was read as “last name, first name”")
+    notes.add(line, tr("the name was read as “last name, first name”"))
     return f"{first} {last}"
 
 
@@ -222,42 +250,49 @@ def _given_name_first(line: int, name: str, notes: ImportNotes) -> str:
 
 
 def _pasted(text: str, domains: Sequence[str], notes: ImportNotes) -> Iterator[Listed]:
-    has_addresses = "@" in text
+    has_addresses = "@" in text or _WIDE_AT in text
     for number, line in enumerate(re.split(r"\r{0,2}\n|\r", text.lstrip("\ufeff")), 1):
         is_long = len(line.encode(errors="replace")) > MAX_TYPED_BYTES
         for part in line.split(";") if is_long else [line]:
             if not part.strip(' \t,;"') or part.lower().startswith("sep="):
                 continue
             try:
-                entries = _entries(part) if has_addresses else _usernames(part)
+                entries = (
+                    _entries(_narrow(part)) if has_addresses else _usernames(plain_signs(part))
+                )
             except _BadRow as error:
                 entries = []
-                yield Listed(number, problem=str(error))
+                yield Listed(number, problem=message_of(error))
             for each in entries:
                 try:
                     yield _person(number, "", [each], domains, notes)
                 except _BadRow as error:
-                    yield Listed(number, problem=str(error))
+                    yield Listed(number, problem=message_of(error))
 
 
 def _usernames(line: str) -> Sequence[NamedAddress]:
     """Raises _BadRow."""
     names = [each.strip() for each in re.split(r"[,;]", line) if each.strip()]
     if not all(map(is_valid_name, names)):
-        raise _BadRow(f"“{line.strip()[:100]}” is not a mail address or a username in lower case")
+        raise _BadRow(
+            tr(
+                "“{text}” is not a mail address or a username in lower case",
+                text=line.strip()[:100],
+            )
+        )
     return [NamedAddress("", each) for each in names]
 
 
 def _entries(line: str) -> Sequence[NamedAddress]:
     """Return the addresses in a line, with the names before them. Raises _BadRow."""
     if len(line.encode(errors="replace")) > MAX_TYPED_BYTES:
-        raise _BadRow("this line is too long; put each person in a line of their own")
+        raise _BadRow(tr("this line is too long; put each person in a line of their own"))
     cells = [cell.strip() for row in read_rows(line) for cell in row.cells if cell.strip()]
     names = [cell for cell in cells if "@" not in cell]
     if len(names) == len(cells):
         if not cells:
             return []
-        raise _BadRow(f"“{line.strip()[:100]}” has no mail address")
+        raise _BadRow(tr("“{text}” has no mail address", text=line.strip()[:100]))
     is_row = len(cells) == len(names) + 1 and not re.search(r"[<(\[]", line)
     if is_row and 0 < len(names) <= 2 and not any(re.search(r"^[a-z]\S*$|\d", n) for n in names):
         [cell] = set(cells) - set(names)
@@ -266,7 +301,10 @@ def _entries(line: str) -> Sequence[NamedAddress]:
     is_unclear = any(not each.word for each in typed.questions) or (is_row and names)
     if is_unclear or not typed.entries or any("@" not in each.address for each in typed.entries):
         raise _BadRow(
-            f"“{line.strip()[:100]}” is not clear; write Name <address>, or begin the list with"
-            " headings such as “username, name, email, groups”"
+            tr(
+                "“{text}” is not clear; write Name <address>, or begin the list with headings such as"
+                " “username, name, email, groups”",
+                text=line.strip()[:100],
+            )
         )
     return typed.entries

@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.folding import fold
@@ -29,7 +30,9 @@ from penncloud.services.joining.standing import Standing
 # People whose addresses begin alike become kim, kim2 and so on.
 _MAX_NUMBER: Final = 100
 _MAX_STEM_CHARS: Final = 29
-_NO_ADMINISTRATOR: Final = "an administrator in the list, but not here; see “penncloud user admin”"
+_NO_ADMINISTRATOR: Final = tr(
+    "an administrator in the list, but not here; see “penncloud user admin”"
+)
 
 
 class ImportedPerson(msgspec.Struct):
@@ -53,7 +56,8 @@ class ImportedPerson(msgspec.Struct):
     disabled: bool = False
 
     def fail(self, error: object) -> None:
-        self.action, self.problem, self.invited, self.mailed = "error", str(error), False, False
+        self.action, self.problem = "error", translate(error)
+        self.invited = self.mailed = False
 
 
 class Planner:
@@ -109,7 +113,7 @@ class Planner:
             person.fail(error)
             return person
         if person.action == "create" and not listed.username and name != _stem(listed.address):
-            self._notes.add(listed.line, "the username gets a number, because it is taken")
+            self._notes.add(listed.line, tr("the username gets a number, because it is taken"))
         if full_name:
             self._first_named.setdefault(name, listed)
         self._planned.setdefault(name, person)
@@ -123,15 +127,16 @@ class Planner:
 
     def _reason_to_skip(self, listed: Listed) -> str:
         if Standing.NO_PERSON in listed.standing:
-            return "skipped as a bot or a shared mailbox"
+            return tr("skipped as a bot or a shared mailbox")
         if Standing.GUEST in listed.standing and not self._admits_guests:
-            return "skipped as a guest"
+            return tr("skipped as a guest")
         if listed.address and not listed.username:
             earlier = self._first_named.get(self._names.get(comparable(listed.address), ""))
             if earlier and not _may_be_same(earlier.full_name, listed.full_name):
-                return (
-                    f"skipped, because it has the address of line {earlier.line} with another name."
-                    " For an account each, add a column “username”"
+                return tr(
+                    "skipped, because it has the address of line {line} with another name. For an account"
+                    " each, add a column “username”",
+                    line=earlier.line,
                 )
         return ""
 
@@ -152,15 +157,19 @@ class Planner:
             person.invited, person.disabled = False, person.action == "create"
             known = account or self._planned.get(person.username)
             if person.disabled:
-                note("suspended or deactivated, so the new account is disabled and not invited")
+                note(tr("suspended or deactivated, so the new account is disabled and not invited"))
             elif known and not known.disabled:
-                note("suspended in the list, but stays enabled here; see “penncloud user disable”")
+                note(
+                    tr(
+                        "suspended in the list, but stays enabled here; see “penncloud user disable”"
+                    )
+                )
         if Standing.ADMINISTRATOR in standing and not (account and account.is_admin):
             note(_NO_ADMINISTRATOR)
         if Standing.GUEST in standing and person.invited:
-            note("a guest in the list, who gets a full account here")
+            note(tr("a guest in the list, who gets a full account here"))
         if Standing.NO_MAIL in standing and person.invited:
-            note("unsubscribed or not reachable, so the link is not sent by mail")
+            note(tr("unsubscribed or not reachable, so the link is not sent by mail"))
 
     async def _compare(self, person: ImportedPerson) -> None:
         """Keep in `person` what its account lacks. Raises AccountLeaving, BadName, NameTaken."""
@@ -168,23 +177,34 @@ class Planner:
         account = await accounts.get(name)
         if (earlier := self._planned.get(name)) is not None:
             if person.email and comparable(person.email) != comparable(earlier.email):
-                raise NameTaken(f"line {earlier.line} has the username {name} with another address")
-            self._notes.add(person.line, "the same user as an earlier line; only groups are added")
+                raise NameTaken(
+                    tr(
+                        "line {line} has the username {name} with another address",
+                        line=earlier.line,
+                        name=name,
+                    )
+                )
+            self._notes.add(
+                person.line, tr("the same user as an earlier line; only groups are added")
+            )
             person.full_name = ""
         elif account is None:
             await accounts.check_name(name)
             if name in self._members:
-                raise NameTaken(f"{name} is also the name of a group in this list")
+                raise NameTaken(tr("{name} is also the name of a group in this list", name=name))
             person.action, person.invited = "create", True
         elif account.is_leaving:
-            raise AccountLeaving(f"the account {name} is being deleted")
+            raise AccountLeaving(tr("the account {name} is being deleted", name=name))
         else:
             if person.full_name and (own := (await self._common.people.get(name)).full_name):
                 if not _may_be_same(own, person.full_name):
                     self._notes.add(
                         person.line,
-                        "the account has another name, and keeps it. If this is somebody else, give"
-                        " the row a username of its own",
+                        tr(
+                            "the account has another name, and keeps it. If this is somebody else,"
+                            " give the row a"
+                            " username of its own"
+                        ),
                     )
                 person.full_name = ""
             person.invited = await self._needs_invitation(account, person.email)
@@ -207,7 +227,9 @@ class Planner:
             return known
         stem = _stem(address)
         if not is_valid_name(stem):
-            raise BadName(f"no username can be made of {address}; add a column “username”")
+            raise BadName(
+                tr("no username can be made of {address}; add a column “username”", address=address)
+            )
         for name in (stem, *(f"{stem}{number}" for number in range(2, _MAX_NUMBER))):
             if name in self._planned or name in self._listed_names:
                 continue
@@ -218,10 +240,16 @@ class Planner:
                 return name
             if not await self._addresses.address_of(name):
                 raise NameTaken(
-                    f"there is already a user {name}. If that is this person, write"
-                    f" {name}@{self._common.cluster.domain}; otherwise add a column “username”"
+                    tr(
+                        "there is already a user {name}. If that is this person, write {name}@{domain}; "
+                        "otherwise add a column “username”",
+                        name=name,
+                        domain=self._common.cluster.domain,
+                    )
                 )
-        raise NameTaken(f"too many usernames begin with {stem}; add a column “username”")
+        raise NameTaken(
+            tr("too many usernames begin with {stem}; add a column “username”", stem=stem)
+        )
 
     async def groups(self, typed: Sequence[str]) -> list[str]:
         """Return the names of groups that exist or can be created. Raises BadName, NameTaken."""
@@ -234,8 +262,11 @@ class Planner:
             name = words[0] if len(words) == 1 and is_valid_name(words[0]) else as_name(text)
             if "@" in text or not is_valid_name(name):
                 raise BadName(
-                    f"“{text[:100]}” cannot be a group: a name begins with a letter from a to z, and"
-                    " has up to 32 characters"
+                    tr(
+                        "“{text}” cannot be a group: a name begins with a letter from a to z, and has up to "
+                        "32 characters",
+                        text=text[:100],
+                    )
                 )
             if not await self._exists(name) and name not in self._missing_groups:
                 await self._check_new_group(name)
@@ -252,10 +283,12 @@ class Planner:
     async def _check_new_group(self, name: str) -> None:
         try:
             if name in self._planned:
-                raise NameTaken(f"{name} is also a username in this list.")
+                raise NameTaken(tr("{name} is also a username in this list.", name=name))
             await self._common.accounts.check_name(name, reserved_names=True)
         except NameTaken as error:
-            raise NameTaken(f"the group {name} cannot be created. {error}") from error
+            raise NameTaken(
+                tr("the group {name} cannot be created. {reason}", name=name, reason=error)
+            ) from error
 
 
 def _stem(address: str) -> str:

@@ -10,22 +10,15 @@ from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import Account, AccountChanged
 from penncloud.services.identity.administration import reset_link
+from penncloud.services.identity.user_names import plain_signs
 from penncloud.services.mail.feature import MailFeature
 
 _log: Final = Logger()
-_MAIL: Final = """Hello {name},
-
-someone has asked for a new password for your account at {cloud}. With this link, you can choose one within
-a day:
-
-{link}
-
-If it was not you, you can ignore this message. Your password has not changed.
-"""
 
 
 class BadRecoveryAddress(PennCloudError):
@@ -45,15 +38,17 @@ class Recovery:
         Raises BadRecoveryAddress, AccountChanged.
         """
         try:
-            address = parse_address(typed) if typed else None
+            address = parse_address(plain_signs(typed).strip()) if typed else None
         except BadAddress as error:
-            raise BadRecoveryAddress(f"“{typed}” is not a mail address: {error}.") from error
+            raise BadRecoveryAddress(
+                tr("“{text}” is not a mail address: {reason}.", text=typed, reason=error)
+            ) from error
         addresses = self._mail.addresses
         if address is not None and addresses.is_local(address):
             found = await addresses.find_users(address)
             if [each.user for each in found] == [account.name]:
                 raise BadRecoveryAddress(
-                    "You cannot read the mail of this account without your password."
+                    tr("You cannot read the mail of this account without your password.")
                 )
         await self._common.ways_in.set_recovery_address(account, str(address or ""))
 
@@ -73,8 +68,20 @@ class Recovery:
             token = await self._common.accounts.create_reset_token(name, sent_to=address)
         except AccountChanged:
             return
-        text = _MAIL.format(name=name, cloud=cloud_url, link=reset_link(cloud_url, name, token))
-        await self._mail.notices.send(address, "Choose a new password", text)
+        paragraphs = (
+            tr("Hello {name},", name=name),
+            tr(
+                "someone has asked for a new password for your account at {cloud}. With this link,"
+                " you can choose one within a day:",
+                cloud=cloud_url,
+            ),
+            reset_link(cloud_url, name, token),
+            tr("If it was not you, you can ignore this message. Your password has not changed."),
+        )
+        with speaking(await self._common.locales.of(name)):
+            subject = translate(tr("Choose a new password"))
+            text = "\n\n".join(map(translate, paragraphs)) + "\n"
+        await self._mail.notices.send(address, subject, text)
 
     async def choose_password(
         self, name: str, token: str, password: str, client_address: str, *, revokes: bool

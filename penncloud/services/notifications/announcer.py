@@ -14,12 +14,13 @@ from urllib.parse import urljoin
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import speaking, tr, translate, trn
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.notifications import NOTIFICATIONS, PUSH, News, Notification
 from penncloud.services.base.records import Column, Row, json_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender, PushSender
-from penncloud.services.formats.times import local_text
+from penncloud.services.formats.times import local_message
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.groups import group_members
 from penncloud.services.notifications.choices import Choices, quiet_end
@@ -139,30 +140,27 @@ class Announcer:
         address = f"{user}@{self._common.cluster.domain}"
         if news.settings.missed_mail == "recovery":
             address = account.recovery_address or address
-        subject = fresh[0].title + (f", and {len(fresh) - 1} more" if len(fresh) > 1 else "")
-        text = self._text(fresh, await self._choices.zone(user, news.settings))
+        zone = await self._choices.zone(user, news.settings)
+        # The sender cannot tell whose recovery address it is.
+        with speaking(await self._common.locales.of(user)):
+            subject, text = translate(_subject(fresh)), self._text(fresh, zone)
         token = f"missed/{user}/{fresh[0].key}"
-        await self._common.offered(NoticeSender).send(
-            address, f"You missed: {subject}", text, token
-        )
+        await self._common.offered(NoticeSender).send(address, subject, text, token)
         await self._note(user, _MAILED, now, missed)
         return None
 
     def _text(self, missed: Sequence[Notification], zone: tzinfo) -> str:
         site = self._common.http.lb_url
-        parts = [
-            "\n".join(
-                filter(
-                    None,
-                    (f"{x.title} ({local_text(x.time, zone)})", x.text, urljoin(site, x.url)),
-                )
-            )
-            for x in missed[:MAX_MAILED]
-        ]
-        if len(missed) > MAX_MAILED:
-            parts.append(f"{len(missed) - MAX_MAILED} more: {urljoin(site, '/notifications')}")
-        parts.append(f"To turn these mails off: {urljoin(site, '/notifications/settings')}")
-        return "\n\n".join(parts) + "\n"
+        parts = []
+        for each in missed[:MAX_MAILED]:
+            heading = f"{each.translated_title} ({translate(local_message(each.time, zone))})"
+            lines = heading, each.text_in(zone), urljoin(site, each.url)
+            parts.append("\n".join(filter(None, lines)))
+        url = urljoin(site, "/notifications")
+        if (more := len(missed) - MAX_MAILED) > 0:
+            parts.append(trn("{count} more: {url}", "{count} more: {url}", more, url=url))
+        parts.append(tr("To turn these mails off: {url}", url=f"{url}/settings"))
+        return "\n\n".join(map(translate, parts)) + "\n"
 
     async def _push_to_members(self, group: str) -> None:
         async def request(user: str) -> None:
@@ -182,3 +180,15 @@ class Announcer:
     ) -> None:
         keys = frozenset(each.key for each in done if each.time >= now - _MARGIN_S)
         await self._row(user).put(column, Announced(now, keys))
+
+
+def _subject(missed: Sequence[Notification]) -> str:
+    title = missed[0].translated_title
+    if len(missed) == 1:
+        return tr("You missed: {title}", title=title)
+    return trn(
+        "You missed: {title}, and {count} more",
+        "You missed: {title}, and {count} more",
+        len(missed) - 1,
+        title=title,
+    )

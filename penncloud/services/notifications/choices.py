@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, time, timedelta, tzinfo
+import unicodedata
+from datetime import datetime, time, timedelta, tzinfo
 from typing import Final
 
 import msgspec
@@ -11,6 +12,7 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.notifications import (
     FOLLOW_UP,
@@ -58,7 +60,13 @@ class Choices:
         levels = {} if change.levels is UNSET else change.levels
         kinds = [each.name for each in self._common.notifications.kinds]
         if unknown := sorted(levels.keys() - set(kinds)):
-            raise BadSettings(f"there is no kind “{unknown[0]}”; choose from {', '.join(kinds)}")
+            raise BadSettings(
+                tr(
+                    "there is no kind “{kind}”; choose from {kinds}",
+                    kind=unknown[0],
+                    kinds=", ".join(kinds),
+                )
+            )
         new = Settings(
             {kind: level for kind, level in (old.levels | levels).items() if level != "alert"},
             old.quiet_from if change.quiet_from is UNSET else _clock_time(change.quiet_from),
@@ -67,20 +75,20 @@ class Choices:
             browser_zone or old.browser_zone,
         )
         if bool(new.quiet_from) != bool(new.quiet_until):
-            raise BadSettings("quiet hours need both a start and an end")
+            raise BadSettings(tr("quiet hours need both a start and an end"))
         if new.quiet_from and new.quiet_from == new.quiet_until:
-            raise BadSettings("quiet hours cannot start and end at the same time")
+            raise BadSettings(tr("quiet hours cannot start and end at the same time"))
         if new.missed_mail == "recovery" != old.missed_mail:
             account = await self._common.accounts.get(user)
             if account is None or not account.recovery_address:
-                raise BadSettings("the account has no recovery address")
+                raise BadSettings(tr("the account has no recovery address"))
         await self._common.jobs.mutate(row, stored.replace(new), FOLLOW_UP, user)
         return self._complete(new)
 
     async def zone(self, user: str, settings: Settings) -> tzinfo:
         """Return the zone of a user's quiet hours."""
         person = await self._common.people.get(user)
-        return find_zone(person.time_zone or settings.browser_zone) or UTC
+        return find_zone(person.time_zone or settings.browser_zone) or person.zone
 
     def _complete(self, settings: Settings) -> Settings:
         levels = {each.name: settings.level(each.name) for each in self._common.notifications.kinds}
@@ -106,10 +114,10 @@ def _clock_time(typed: str) -> str:
     """Return a time such as "7", "7.30" or "10 pm" as HH:MM. An empty one stays empty."""
     if not typed.strip():
         return ""
-    if match := _TIME.fullmatch(typed.strip()):
+    if match := _TIME.fullmatch(unicodedata.normalize("NFKC", typed).strip()):
         hour, minute, half = int(match[1]), int(match[2] or 0), (match[3] or "").lower()
         if half and 1 <= hour <= 12 and minute < 60:
             return f"{hour % 12 + 12 * (half == 'p'):02}:{minute:02}"
         if not half and minute < 60 and (hour, minute) <= (24, 0):
             return f"{hour % 24:02}:{minute:02}"
-    raise BadSettings(f"“{typed[:20]}” is not a time such as 22:00")
+    raise BadSettings(tr("“{text}” is not a time such as 22:00", text=typed[:20]))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 
+from msgspec.structs import replace
+
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import FOLLOW_UP, NOTIFICATIONS, PUSH
@@ -34,7 +36,8 @@ class NotificationsFeature(Feature):
         if await NOTIFICATIONS.open(self._table, owner).has_any():
             news = await self._common.notifications.news(owner)
             yield json_file("settings.json", await self.choices.get(owner))
-            yield json_file("notifications.json", news.notifications)
+            plain = [replace(x, title_wording=None, text_wording=None) for x in news.notifications]
+            yield json_file("notifications.json", plain)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

@@ -12,6 +12,7 @@ from twisted.internet.defer import TimeoutError as DeferredTimeout
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.outside_http import AddressRefused, Answer, OutsideHttp, RequestFailed
 from penncloud.services.push.protocol import Subscription, retry_after_s
 
@@ -49,7 +50,7 @@ class PushClient:
     async def post(self, to: Subscription, headers: Mapping[str, str], body: bytes) -> None:
         """Return when the service has taken a message. Raises PushFailed."""
         if to.host.endswith(".invalid"):  # as Edge on Android subscribes
-            raise PushFailed("this browser has no push service; use another one")
+            raise PushFailed(tr("this browser has no push service; use another one"))
         turns = self._turns.setdefault(to.origin, DeferredSemaphore(MAX_REQUESTS_PER_SERVICE))
         try:
             await turns.acquire().addTimeout(_TURN_TIMEOUT_S, self._reactor)
@@ -61,32 +62,37 @@ class PushClient:
             finally:
                 turns.release()
         except DeferredTimeout as error:
-            raise PushPostponed(f"{to.host} does not answer in time") from error
+            raise PushPostponed(tr("{host} does not answer in time", host=to.host)) from error
         except AddressRefused as error:
-            raise PushFailed(str(error)) from error
+            raise PushFailed(message_of(error)) from error
         except RequestFailed as error:
-            raise PushPostponed(str(error)) from error
+            raise PushPostponed(message_of(error)) from error
         _check(answer, to.host, self._environment.now())
 
 
 def _check(answer: Answer, host: str, now: float) -> None:
     """Raise PushFailed unless a message was taken."""
-    text = f"{host} has answered with status {answer.status}"
+    text = tr("{host} has answered with status {status}", host=host, status=answer.status)
     wait_s = retry_after_s(answer.header("retry-after"), now)
     # Microsoft throttles with status 406, and can report a failure in this header of a success.
     outcome = answer.header("x-wns-status").lower()
     if answer.status in (404, 410):
-        raise SubscriptionEnded(f"{host} no longer knows this device")
+        raise SubscriptionEnded(tr("{host} no longer knows this device", host=host))
     if answer.status in (406, 429) or outcome == "channelthrottled":
-        raise PushPostponed(f"{text}: it gets too many messages", wait_s or _THROTTLED_S)
+        raise PushPostponed(
+            tr("{answer}: it gets too many messages", answer=text), wait_s or _THROTTLED_S
+        )
     if answer.status == 408 or answer.status >= 500:
         raise PushPostponed(text, wait_s)
     if answer.status in (401, 403):
         raise PushFailed(
-            f"{text}: turn push messages off and on again; if that does not help, "
-            "an administrator should check the server's clock, and that lb_url has a public name"
+            tr(
+                "{answer}: turn push messages off and on again; if that does not help, an administrator"
+                " should check the server's clock, and that lb_url has a public name",
+                answer=text,
+            )
         )
     if not 200 <= answer.status < 300:
         raise PushFailed(text)
     if outcome == "dropped":
-        raise PushFailed(f"{host} has dropped the message")
+        raise PushFailed(tr("{host} has dropped the message", host=host))

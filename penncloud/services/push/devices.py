@@ -13,9 +13,11 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Wording, tr, translate, wording_of
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.services.common import Common
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.push.protocol import Subscription
 
@@ -44,6 +46,16 @@ class Device(msgspec.Struct, frozen=True, omit_defaults=True):
     waiting: tuple[str, ...] = ()
     retry_at: float = 0.0
     failures: int = 0
+    problem_wording: Wording | None = None
+
+    @property
+    def problem_message(self) -> str:
+        return self.problem_wording.message() if self.problem_wording else self.problem
+
+    def with_problem(self, problem: str) -> Device:
+        return msgspec.structs.replace(
+            self, problem=str(problem), problem_wording=wording_of(problem)
+        )
 
 
 _LIST: Final = DEVICES.column(
@@ -80,7 +92,7 @@ class Devices:
         user, id_ = session.name, device_id(session.id)
         names = await self._names(user)
         if id_ not in names:
-            raise NoSuchDevice("the session has ended")
+            raise NoSuchDevice(tr("the session has ended"))
         new = Device(id_, names[id_], self._common.environment.now(), subscription)
 
         def add(devices: list[Device]) -> list[Device]:
@@ -94,7 +106,7 @@ class Devices:
         is_new = all(each.id != id_ for each in await self.all(user))
         await self._change(user, add)
         if is_new:
-            title = f"New device for push messages: {new.name}"
+            title = tr("New device for push messages: {name}", name=device_label(new.name))
             await self._common.ways_in.announce(user, title, "/account/push", alerts=False)
         await self._common.notifications.set_has_push(user, True)
 
@@ -115,7 +127,7 @@ class Devices:
     async def listed(self, user: str) -> list[ListedDevice]:
         """Return the devices without their secrets."""
         return [
-            ListedDevice(x.id, x.name, x.subscription.host, x.added, x.problem)
+            ListedDevice(x.id, x.name, x.subscription.host, x.added, translate(x.problem_message))
             for x in await self.all(user)
         ]
 
@@ -124,7 +136,7 @@ class Devices:
         for device in await self.all(user):
             if device.id == id_:
                 return device
-        raise NoSuchDevice("this device gets no push messages")
+        raise NoSuchDevice(tr("this device gets no push messages"))
 
     async def remove(self, user: str, id_: str) -> None:
         """Send no more push messages to a device. Raises NoSuchDevice."""

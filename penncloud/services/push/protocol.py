@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats import base64url
 from penncloud.services.formats.http_dates import parse_http_date
 
@@ -57,14 +58,14 @@ class Subscription(msgspec.Struct, frozen=True):
             if self.port and ":" not in self.host:
                 idna.decode(self.host)
         except ValueError as error:
-            raise BadSubscription("the address of the push service is invalid") from error
+            raise BadSubscription(tr("the address of the push service is invalid")) from error
         try:
             point = base64url.decode(self.keys.p256dh)
             ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point)
             if len(base64url.decode(self.keys.auth)) != _SECRET_BYTES:
                 raise ValueError(self.keys.auth)
         except ValueError as error:
-            raise BadSubscription("the keys of the subscription are invalid") from error
+            raise BadSubscription(tr("the keys of the subscription are invalid")) from error
 
     @property
     def host(self) -> str:

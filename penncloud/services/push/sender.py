@@ -15,13 +15,15 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import message_of, speaking, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.notifications import PUSH, News, Notification
+from penncloud.services.base.notifications import PUSH, News, Notification, shortened
 from penncloud.services.base.records import BYTES, RowKind
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.cooperation import PushSender
+from penncloud.services.notifications.translated import translated
 from penncloud.services.push.client import PushClient, PushFailed, PushPostponed, SubscriptionEnded
 from penncloud.services.push.devices import Device, Devices
 from penncloud.services.push.protocol import (
@@ -102,17 +104,17 @@ class Sender(PushSender):
         device = await self._devices.get(user, device_id)
         await self._common.throttle.check(_TESTS, user)
         await self._common.throttle.add(_TESTS, user)
-        text = "Push messages reach this device."
+        text = tr("Push messages reach this device.")
         test = Notification("test", "", "PennCloud", text, "/account/push", user, self._now())
         try:
-            await self._post(device, test, None)
+            await self._post(device, await self._translated(user, shortened(test)), None)
         except PushFailed as error:
-            problem, has_ended = str(error), isinstance(error, SubscriptionEnded)
+            problem, has_ended = message_of(error), isinstance(error, SubscriptionEnded)
             await self._devices.update(
-                user, device, lambda found: None if has_ended else replace(found, problem=problem)
+                user, device, lambda found: None if has_ended else found.with_problem(problem)
             )
             raise
-        await self._devices.update(user, device, lambda found: replace(found, problem=""))
+        await self._devices.update(user, device, lambda found: found.with_problem(""))
 
     async def _deliver(self, user: str, device: Device, keys: Sequence[str], news: News) -> None:
         wanted = {*device.waiting, *keys}
@@ -123,22 +125,22 @@ class Sender(PushSender):
             and each.time > self._now() - _LIFETIME_S
             and news.settings.level(each.kind) == "alert"
         ][-MAX_WAITING:]
-        problem, failures, retry_at = device.problem, device.failures, device.retry_at
+        problem, failures, retry_at = device.problem_message, device.failures, device.retry_at
         while left and retry_at <= self._now():
             try:
-                await self._post(device, left[0], news)
+                await self._post(device, await self._translated(user, left[0]), news)
                 problem, failures, retry_at = "", 0, 0.0
             except SubscriptionEnded:
                 await self._devices.update(user, device, lambda _: None)
                 return
             except PushPostponed as error:
                 pause_s = max(_FIRST_PAUSE_S * 4**failures, min(error.wait_s, _LIFETIME_S))
-                problem, failures, retry_at = str(error), failures + 1, self._now() + pause_s
+                problem, failures, retry_at = message_of(error), failures + 1, self._now() + pause_s
                 if failures == MAX_ATTEMPTS:
                     left, failures, retry_at = [], 0, self._now() + min(error.wait_s, _LIFETIME_S)
                 break
             except PushFailed as error:
-                problem, failures = str(error), 0
+                problem, failures = message_of(error), 0
             del left[0]
 
         def note(found: Device) -> Device:
@@ -146,7 +148,7 @@ class Sender(PushSender):
             added = [key for key in found.waiting if key not in wanted]
             waiting = (*(each.key for each in left), *added)[-MAX_WAITING:]
             return replace(
-                found, problem=problem, waiting=waiting, retry_at=retry_at, failures=failures
+                found.with_problem(problem), waiting=waiting, retry_at=retry_at, failures=failures
             )
 
         if note(device) != device:
@@ -154,6 +156,14 @@ class Sender(PushSender):
         # If the process dies before this, the job that has called it is repeated.
         if left and keys:
             await self._common.jobs.schedule(RETRY, user, max(0.0, retry_at - self._now()))
+
+    async def _translated(self, user: str, notification: Notification) -> Notification:
+        person = await self._common.people.get(user)
+        if not (person.time_zone or person.browser_zone):
+            # The zone in which the time was written is a better guess than UTC.
+            notification = replace(notification, period=None)
+        with speaking(await self._common.locales.of(person)):
+            return translated(notification, person.zone)
 
     async def _post(self, device: Device, notification: Notification, news: News | None) -> None:
         to, age_s = device.subscription, max(0.0, self._now() - notification.time)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from urllib.parse import urlsplit
 
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.i18n import tr
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.first_steps import CHECKLISTS
 from penncloud.web.core.application import see_other
@@ -19,7 +20,7 @@ class FirstStepPages(Pages):
         form = request.form()
         checklist = next((each for each in CHECKLISTS if each == form.text("checklist")), None)
         if checklist is None:
-            raise WebError(400, "There is no such checklist.")
+            raise WebError(400, tr("There is no such checklist."))
         first_steps = self._cloud.feature(JoiningFeature).first_steps
         await first_steps.hide(request.login.name, checklist, is_hidden=not form.text("undo", ""))
         if request.getHeader("x-csrf-token"):  # A script needs no page.

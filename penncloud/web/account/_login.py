@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.identity.accounts import Account, get_account
 from penncloud.services.identity.logins.two_factor import PENDING_LOGIN_S
 from penncloud.services.joining.feature import JoiningFeature
@@ -36,7 +37,11 @@ class LoginSteps(Pages):
     def _provider_name(self) -> str:
         """The name of the OpenID Connect provider for users, or "" if there is none."""
         config = self._context.config
-        return (config.oidc_name or "your organisation") if config.oidc_issuer.strip() else ""
+        return (
+            (config.oidc_name or trc("after “log in with”", "your organisation"))
+            if config.oidc_issuer.strip()
+            else ""
+        )
 
     def _login_page(
         self, request: WebRequest, target: str, problem: str = "", status: int = 403, name: str = ""
@@ -89,11 +94,13 @@ class LoginSteps(Pages):
     async def _finish_login(self, request: WebRequest, account: Account, target: str) -> bytes:
         """Log in a user who has proved all factors, and open `target`."""
         if account.has_lapsed(self._context.environment.now()):
-            step = f"log in with {self._provider_name}" if self._provider_name else ""
+            provider = self._provider_name
             return self._login_page(
                 request,
                 target,
-                f"Your access has expired. Please {step or 'ask an administrator'}.",
+                tr("Your access has expired. Please log in with {provider}.", provider=provider)
+                if provider
+                else tr("Your access has expired. Please ask an administrator."),
             )
         if not await self._begin_session(request, account):
             return see_other(request, f"/login?{urlencode({'next': target})}")

@@ -9,6 +9,7 @@ import msgspec
 from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
+from penncloud.platform.i18n import Listed, message_of, tr
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.oidc.claims import Claims, Identity, label_of
@@ -26,7 +27,7 @@ from penncloud.web.core.security import host_name, is_same_token, local_path
 VISIT_S: Final = 900.0
 # Signed token with the `_Visit`. A further one replaces it.
 _VISIT_COOKIE: Final = "penncloud_oidc"
-_EXPIRED: Final = "That took too long, or was started in another window. Please try again."
+_EXPIRED: Final = tr("That took too long, or was started in another window. Please try again.")
 
 _Purpose = Literal["login", "confirm", "link"]
 _T = TypeVar("_T")
@@ -92,7 +93,7 @@ class ProviderPages(LoginSteps):
         """Begin to link an account. A link gives access to it, so it needs the password."""
         password = request.form().text("password", "")
         if await self._verify_password(request, request.login.name, password) is None:
-            return self.link_form(request, "The current password is incorrect.")
+            return self.link_form(request, tr("The current password is incorrect."))
         url = await self._begin(request, "link", "/account?done=linked")
         # Our policy forbids redirects to other sites after a form, and a provider can redirect further.
         request.setHeader("refresh", f"0; url={url}")
@@ -122,7 +123,9 @@ class ProviderPages(LoginSteps):
         else:
             linked = await self._links.find(issuer, person.subject)
             if linked is None or linked.name != request.login.name:
-                raise WebError(403, f"{person.label} is not linked to your account.")
+                raise WebError(
+                    403, tr("{label} is not linked to your account.", label=person.label)
+                )
             await self._links.log_in(issuer, person, self._days)
             await self._set_confirmed(request)
         return see_other(request, visit.target)
@@ -158,16 +161,19 @@ class ProviderPages(LoginSteps):
             try:
                 account = await self._links.accept_invitation(invited, issuer, person, self._days)
             except LinkRefused as error:
-                return self._login_page(request, "/account/oidc", str(error), 403)
+                return self._login_page(request, "/account/oidc", message_of(error), 403)
         if account is not None and account.disabled:
-            raise _Refused(403, "Your account is disabled. Please ask an administrator.")
+            raise _Refused(403, tr("Your account is disabled. Please ask an administrator."))
         if account is not None:
             return await self._continue_login(request, account, target)
         if was_revoked or not self._provider.rules.creates_accounts:
             raise _Refused(
                 403,
-                f"No account is linked to {person.label}. Log in with your password and link it on the"
-                " page “Account”, or ask an administrator.",
+                tr(
+                    "No account is linked to {label}. Log in with your password and link it on the page "
+                    "“Account”, or ask an administrator.",
+                    label=person.label,
+                ),
             )
         name = await self._links.free_name(person.username)
         # Otherwise the form could become too large. A new account has no groups to leave.
@@ -201,7 +207,9 @@ class ProviderPages(LoginSteps):
             failure = self._failure(
                 refusal("the answer", code, query.text("error_description", ""))
             )
-            cancelled = f"The login with {self._provider_name} was cancelled or refused."
+            cancelled = tr(
+                "The login with {provider} was cancelled or refused.", provider=self._provider_name
+            )
             raise _Refused(403, cancelled) if code == "access_denied" else failure
         try:
             claims, userinfo_error = await self._provider.finish(
@@ -220,8 +228,12 @@ class ProviderPages(LoginSteps):
                 names=sorted(claims),
                 advice=f"{cause} Remedy: {remedy}".strip(),
             )
-            text = f"{label} may not use this cloud. {cause}".strip()
-            raise _Refused(403, f"{text} Try another account, or ask an administrator.")
+            sentences = (
+                tr("{name} may not use this cloud.", name=label),
+                cause,
+                tr("Try another account, or ask an administrator."),
+            )
+            raise _Refused(403, Listed.of(filter(None, sentences), " "))
         return person
 
     async def _needs_userinfo(self, claims: Claims, visit: _Visit) -> bool:
@@ -240,13 +252,16 @@ class ProviderPages(LoginSteps):
         )
         return _Refused(
             502,
-            f"The login with {self._provider_name} does not work at the moment. Please try again."
-            " Administrators find the reason in the log.",
+            tr(
+                "The login with {provider} does not work at the moment. Please try again. "
+                "Administrators find the reason in the log.",
+                provider=self._provider_name,
+            ),
         )
 
     def _require_provider(self) -> None:
         if not self._provider.issuer:
-            raise WebError(404, "This cloud has no login with the account of an organisation.")
+            raise WebError(404, tr("This cloud has no login with the account of an organisation."))
 
     def _link_page(
         self, request: WebRequest, problem: str = "", status: int = 403, url: str = ""

@@ -9,6 +9,7 @@ from typing import IO, Final
 
 from attrs import define, field
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.archives import File
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped, SourceError
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -59,7 +60,7 @@ class OldMailPage(Pages):
     async def upload(self, request: WebRequest) -> bytes:
         user = request.login.name
         if user in self._importing or len(self._importing) >= _MAX_IMPORTS:
-            raise WebError(429, "Another import is running. Please try again in a few minutes.")
+            raise WebError(429, tr("Another import is running. Please try again in a few minutes."))
         self._importing.add(user)
         try:
             with TemporaryFile() as spool:
@@ -73,9 +74,16 @@ class OldMailPage(Pages):
         try:
             counts = await importer.run(UploadedMail(file, folder))
         except SourceError as error:
-            return self.show(request, f"“{file.name}” cannot be imported: {error}.", folder=folder)
+            return self.show(
+                request,
+                tr("“{name}” cannot be imported: {reason}.", name=file.name, reason=error),
+                folder=folder,
+            )
         except QuotaExceeded as error:
-            problem = f"{sentence(error)} Import the file again to add the remaining messages."
+            problem = tr(
+                "{reason} Import the file again to add the remaining messages.",
+                reason=sentence(error),
+            )
             return self.show(request, problem, folder=folder)
         return self.show(request, counts=counts, problems=report.problems, folder=folder)
 
@@ -96,7 +104,7 @@ class OldMailPage(Pages):
                 elif isinstance(event, PartData) and part in fields:
                     fields[part] = (fields[part] + event.data)[:_MAX_FIELD_BYTES]
         if not parser.is_complete or not name:
-            raise WebError(400, "Choose a file with mail.")
+            raise WebError(400, tr("Choose a file with mail."))
         file = File(name, name, spool.tell(), None, partial(_pieces, spool))
         return file, fields["folder"].decode(errors="replace")
 

@@ -5,13 +5,17 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n.locales import names_of
 from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import AccountChanged, BadName, NameTaken
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.logins.app_passwords import TooManyPasswords
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
+from penncloud.services.identity.regions import region_label
 from penncloud.services.joining.recovery import BadRecoveryAddress
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
@@ -23,12 +27,14 @@ from penncloud.web.core.security import local_path
 _PROBE_DEADLINE_S: Final = 2.0
 # Confirmations on the account page.
 _DONE: Final = {
-    "password-changed": "Password changed. All other devices have been logged out.",
-    "revoked": "Password changed. All other ways into your account have ended, except second factors.",
-    "app-password-deleted": "App password deleted.",
-    "linked": "Your account is linked.",
-    "logged-out": "Logged out.",
-    "recovery": "Recovery address saved.",
+    "password-changed": tr("Password changed. All other devices have been logged out."),
+    "revoked": tr(
+        "Password changed. All other ways into your account have ended, except second factors."
+    ),
+    "app-password-deleted": tr("App password deleted."),
+    "linked": tr("Your account is linked."),
+    "logged-out": tr("Logged out."),
+    "recovery": tr("Recovery address saved."),
 }
 
 
@@ -65,7 +71,9 @@ class AccountPages(LoginSteps):
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
             return self._login_page(request, target, wait_text(error), 429, name)
         if account is None:
-            return self._login_page(request, target, "Incorrect username or password.", name=name)
+            return self._login_page(
+                request, target, tr("Incorrect username or password."), name=name
+            )
         return await self._continue_login(request, account, target)
 
     async def log_out(self, request: WebRequest) -> bytes:
@@ -89,7 +97,9 @@ class AccountPages(LoginSteps):
             return await self._sign_up_page(request, invitation)
         password = form.text("password", "")
         if password != form.text("again", ""):
-            return await self._sign_up_page(request, invitation, name, "The passwords don't match.")
+            return await self._sign_up_page(
+                request, invitation, name, tr("The passwords don't match.")
+            )
         try:
             account = await self._joining.sign_ups.with_password(
                 name, password, invitation, request.client_address, request.visitor_token
@@ -97,10 +107,10 @@ class AccountPages(LoginSteps):
         except NameTaken as error:
             return await self._sign_up_again(request, invitation, name, password, error)
         except (BadName, BadPassword, InvalidInvitation) as error:
-            return await self._sign_up_page(request, invitation, name, str(error))
+            return await self._sign_up_page(request, invitation, name, message_of(error))
         except TooManyAttempts as error:
             raise WebError(
-                429, "Too many new accounts from your address. Please try again later."
+                429, tr("Too many new accounts from your address. Please try again later.")
             ) from error
         await self._begin_session(request, account)
         return see_other(request, "/")
@@ -121,7 +131,10 @@ class AccountPages(LoginSteps):
             return await self._sign_up_page(request, invitation, name, str(taken))
         account = await self._verify_password(request, name, password)
         if account is None:
-            text = "You have already created this account. Please log in with the password that you chose."
+            text = tr(
+                "You have already created this account. Please log in with the password that you "
+                "chose."
+            )
             return await self._sign_up_page(request, invitation, name, text)
         return await self._continue_login(request, account)
 
@@ -131,6 +144,7 @@ class AccountPages(LoginSteps):
         name = request.login.name
         account = await self._cloud.accounts.get(name)
         assert account is not None
+        person = request.login.person
         return self._context.page(
             request,
             "account/account.html",
@@ -141,6 +155,9 @@ class AccountPages(LoginSteps):
             done=_DONE.get(request.query.text("done", ""), ""),
             revokes=bool(problem and request.form().text("revoke", "")),
             new_app_password=new_app_password,
+            device_label=device_label,
+            language_name=person.language and names_of(person.language)[0],
+            region_name=person.region and region_label(person.region),
             sessions=await self._cloud.sessions.all(name),
             app_passwords=await self._cloud.authenticator.app_passwords.all(name),
             usage=await self._cloud.quotas.usage(name),
@@ -162,7 +179,7 @@ class AccountPages(LoginSteps):
                 request.login.name, label, request.login
             )
         except TooManyPasswords as error:
-            return await self.account(request, str(error))
+            return await self.account(request, message_of(error))
         return await self.account(request, new_app_password=password)
 
     async def delete_app_password(self, request: WebRequest) -> bytes:
@@ -186,11 +203,11 @@ class AccountPages(LoginSteps):
         typed = form.text("address", "").strip()
         account = await self._verify_password(request, name, form.text("password", ""))
         if account is None:
-            return await self.account(request, "The current password is incorrect.")
+            return await self.account(request, tr("The current password is incorrect."))
         try:
             await self._joining.recovery.set_address(account, typed)
         except (AccountChanged, BadRecoveryAddress) as error:
-            return await self.account(request, str(error))
+            return await self.account(request, message_of(error))
         return see_other(request, "/account?done=recovery")
 
     async def change_password(self, request: WebRequest) -> bytes:
@@ -198,15 +215,15 @@ class AccountPages(LoginSteps):
         login = request.login
         new = form.text("new", "")
         if new != form.text("again", ""):
-            return await self.account(request, "The new passwords don't match.")
+            return await self.account(request, tr("The new passwords don't match."))
         account = await self._verify_password(request, login.name, form.text("old", ""))
         if account is None:
-            return await self.account(request, "The current password is incorrect.")
+            return await self.account(request, tr("The current password is incorrect."))
         revokes = bool(form.text("revoke", ""))
         try:
             account = await self._cloud.revocations.change_password(account, new, revokes=revokes)
         except (AccountChanged, BadPassword) as error:
-            return await self.account(request, str(error))
+            return await self.account(request, message_of(error))
         await self._begin_session(request, account)
         return see_other(request, f"/account?done={'revoked' if revokes else 'password-changed'}")
 

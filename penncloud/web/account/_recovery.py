@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.identity.accounts import InvalidLink
 from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
@@ -26,7 +27,7 @@ class RecoveryPages(LoginSteps):
         try:
             link, _ = await self._cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
-            return self.forgot_form(request, str(error))
+            return self.forgot_form(request, message_of(error))
         return await self._reset_page(request, link, name, token)
 
     async def reset(self, request: WebRequest) -> bytes:
@@ -36,14 +37,14 @@ class RecoveryPages(LoginSteps):
         try:
             link, _ = await self._cloud.accounts.check_reset_token(name, token)
             if new != form.text("again", ""):
-                raise BadPassword("The passwords don't match.")
+                raise BadPassword(tr("The passwords don't match."))
             account = await self._joining.recovery.choose_password(
                 name, token, new, request.client_address, revokes=bool(form.text("revoke", ""))
             )
         except InvalidLink as error:
-            return self.forgot_form(request, str(error))
+            return self.forgot_form(request, message_of(error))
         except BadPassword as error:
-            return await self._reset_page(request, link, name, token, str(error))
+            return await self._reset_page(request, link, name, token, message_of(error))
         if account.disabled:
             return see_other(request, "/login")
         return await self._continue_login(request, account)

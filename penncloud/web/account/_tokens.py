@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.logins.api_tokens import (
     ADMIN_SCOPE,
@@ -19,14 +20,18 @@ from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 
 _REACHES: Final = {
-    "account": "See your quota and used space, change your profile, and find people",
-    "files": "Manage your shares and links",
-    "mail": "Read, sort and send mail, also in shared mailboxes",
-    "push": "List, test and remove your devices that get push messages",
-    "groups": "See your groups, and change the members of those that you manage",
-    "forwarding": "Change the forwarding and the filters of your mail",
-    "tokens": "Create and revoke your tokens",
-    "admin": "Everything that an administrator can do",
+    "account": tr("See your quota and used space, change your profile, and find people"),
+    "files": tr("Manage your shares and links"),
+    "mail": tr("Read, sort and send mail, also in shared mailboxes"),
+    "chat": tr("Read and write in your channels, and manage them"),
+    "calendars": tr("See, change and share your calendars, and find rooms"),
+    "contacts": tr("See and change your contacts"),
+    "notifications": tr("See and clear your notifications, and change their settings"),
+    "push": tr("List, test and remove your devices that get push messages"),
+    "groups": tr("See your groups, and change the members of those that you manage"),
+    "forwarding": tr("Change the forwarding and the filters of your mail"),
+    "tokens": tr("Create and revoke your tokens"),
+    "admin": tr("Everything that an administrator can do"),
 }
 
 
@@ -50,7 +55,7 @@ class TokenPage(LoginSteps):
             has_password=account.has_password,
             provider=self._provider_name if account.is_linked else "",
             is_confirmed=await self._has_passed_provider(request),
-            done="Token revoked." if request.query.text("done", "") else "",
+            done=tr("Token revoked.") if request.query.text("done", "") else "",
         )
 
     async def create(self, request: WebRequest) -> bytes:
@@ -60,9 +65,9 @@ class TokenPage(LoginSteps):
         try:
             if not await self._has_passed_provider(request):
                 if not (await self._own_account(request)).has_password:
-                    return await self.show(request, "Please confirm who you are first.", 403)
+                    return await self.show(request, tr("Please confirm who you are first."), 403)
                 if not await self._verify_password(request, name, form.text("password", "")):
-                    return await self.show(request, "The current password is incorrect.", 403)
+                    return await self.show(request, tr("The current password is incorrect."), 403)
             token, _ = await self._cloud.api_tokens.create(
                 name,
                 form.text("label", ""),
@@ -90,4 +95,4 @@ class TokenPage(LoginSteps):
         """Return what a scope reaches. For other features, that is what their endpoints are about."""
         subjects = (each.subject for each in self._context.endpoints if each.scope == scope)
         text = _REACHES.get(scope) or ", ".join(dict.fromkeys(subjects)).capitalize()
-        return text or "Nothing yet: it has no routes in the API"
+        return text or tr("Nothing yet: it has no routes in the API")

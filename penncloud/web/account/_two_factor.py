@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.logins.passkeys import InvalidPasskey
 from penncloud.services.identity.logins.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.account._devices import describe_device
@@ -19,11 +21,11 @@ from penncloud.web.core.security import local_path
 _SETTINGS: Final = "/account/two-factor"
 # Confirmations on the page of the settings.
 _DONE: Final = {
-    "app": "Authenticator app added.",
-    "app-deleted": "Authenticator app removed.",
-    "passkey": "Passkey created.",
-    "passkey-deleted": "Passkey deleted.",
-    "off": "Two-factor authentication is off.",
+    "app": tr("Authenticator app added."),
+    "app-deleted": tr("Authenticator app removed."),
+    "passkey": tr("Passkey created."),
+    "passkey-deleted": tr("Passkey deleted."),
+    "off": tr("Two-factor authentication is off."),
 }
 
 
@@ -42,7 +44,7 @@ class LoginPages(LoginSteps):
         target = local_path(form.text("next", "/"))
         account = await self._find_pending_account(request)
         if account is None:
-            return self._login_page(request, target, "That took too long. Please log in again.")
+            return self._login_page(request, target, tr("That took too long. Please log in again."))
         authenticator = self._cloud.authenticator
         try:
             is_right = await authenticator.verify_code(
@@ -55,7 +57,7 @@ class LoginPages(LoginSteps):
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
             return await self._code_page(request, account, target, wait_text(error), 429)
         if not is_right:
-            problem = "This code is wrong or was already used. Please enter the next one."
+            problem = tr("This code is wrong or was already used. Please enter the next one.")
             return await self._code_page(request, account, target, problem)
         if form.text("trust", ""):
             token = await authenticator.two_factor.trust_device(account)
@@ -74,7 +76,7 @@ class LoginPages(LoginSteps):
                 form.text("credential"), _origin(request), request.csrf
             )
         except InvalidPasskey as error:
-            return self._login_page(request, target, str(error))
+            return self._login_page(request, target, message_of(error))
         return await self._finish_login(request, account, target)
 
     async def _code_page(
@@ -118,7 +120,7 @@ class SettingsPages(LoginSteps):
         except TooManyAttempts as error:
             return await self._password_page(request, wait_text(error), 429)
         if account is None:
-            return await self._password_page(request, "The current password is incorrect.")
+            return await self._password_page(request, tr("The current password is incorrect."))
         await self._set_confirmed(request)
         return see_other(request, _SETTINGS)
 
@@ -135,7 +137,7 @@ class SettingsPages(LoginSteps):
                 request.login, secret, form.text("code", "")
             )
         except WrongCode as error:
-            return self._app_page(request, secret, str(error))
+            return self._app_page(request, secret, message_of(error))
         return self._added(request, "app", codes)
 
     async def remove_app(self, request: WebRequest) -> bytes:
@@ -159,7 +161,7 @@ class SettingsPages(LoginSteps):
                 request.login, form.text("label", ""), form.text("credential"), _origin(request)
             )
         except InvalidPasskey as error:
-            return await self._settings_page(request, problem=str(error))
+            return await self._settings_page(request, problem=message_of(error))
         return self._added(request, "passkey", codes)
 
     async def remove_passkey(self, request: WebRequest) -> bytes:
@@ -182,8 +184,8 @@ class SettingsPages(LoginSteps):
         if await self._is_confirmed(request):
             return
         if not request.wants_page:
-            raise WebError(403, "Please reload the page and enter your password again.")
-        raise WebError(303, "Please enter your password again.", {"location": _SETTINGS})
+            raise WebError(403, tr("Please reload the page and enter your password again."))
+        raise WebError(303, tr("Please enter your password again."), {"location": _SETTINGS})
 
     def _added(self, request: WebRequest, done: str, codes: list[str]) -> bytes:
         """Show the recovery codes if there are new ones. They are not shown again."""
@@ -224,7 +226,7 @@ class SettingsPages(LoginSteps):
             problem=problem,
             done=_DONE.get(request.query.text("done", ""), ""),
             factors=await self._two_factor.get(request.login.name),
-            device=describe_device(request.getHeader("user-agent") or ""),
+            device=device_label(describe_device(request.getHeader("user-agent") or "")),
         )
 
 
@@ -232,5 +234,5 @@ def _origin(request: WebRequest) -> str:
     """Return the origin of the page that sent the request. `WebRequest.check_origin` has checked it."""
     origin = request.getHeader("origin")
     if origin is None:
-        raise WebError(400, "Your browser did not send the header Origin.")
+        raise WebError(400, tr("Your browser did not send the header Origin."))
     return origin

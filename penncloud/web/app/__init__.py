@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from functools import cached_property
 from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import Locale, speaking, tr, translate
+from penncloud.platform.i18n.locales import choose_locale
 from penncloud.services.chat.model import Channel
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.languages import locale_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import SECURITY_HEADERS
 from penncloud.web.core.statics import Statics
@@ -21,9 +23,11 @@ MAX_SHARED_ITEMS: Final = 500
 _OFFLINE_FILES: Final = ("css/penncloud.css", "img/logo.svg", "js/app/offline.js")
 _ICONS: Final = ("192.png", "512.png", "maskable.png", "apple.png", "badge.png")
 _PROBLEMS: Final = {
-    "lost": "What you shared did not arrive. Please share it again.",
-    "full": "This device has no room for what you shared. Save or discard what is waiting, or free"
-    " some space, and share it again.",
+    "lost": tr("What you shared did not arrive. Please share it again."),
+    "full": tr(
+        "This device has no room for what you shared. Save or discard what is waiting, or "
+        "free some space, and share it again."
+    ),
 }
 
 
@@ -45,22 +49,36 @@ def mount(app: Application, context: WebContext, statics: Statics) -> None:
     )(pages.share_without_worker)
 
 
+def _locale(request: WebRequest) -> Locale:
+    """These requests have no session, so pages name their language in the address."""
+    named = request.query.text("language", "")
+    return choose_locale(named) if named else locale_of(request)
+
+
 class AppPages(Pages):
     def __init__(self, context: WebContext, statics: Statics) -> None:
         super().__init__(context)
         self._statics = statics
+        self._worker_scripts: dict[str, bytes] = {}  # by language
 
     def manifest(self, request: WebRequest) -> bytes:
         request.setHeader("content-type", "application/manifest+json")
         request.setHeader("cache-control", "public, max-age=3600")
+        request.setHeader("vary", "accept-language")
+        with speaking(locale := _locale(request)):
+            return self._manifest(locale)
+
+    def _manifest(self, locale: Locale) -> bytes:
+        description = tr("Mail, files and chat at {domain}", domain=self._context.cluster.domain)
         icons = (("192", 192, "any"), ("512", 512, "any"), ("maskable", 512, "maskable"))
         return msgspec.json.encode(
             {
                 "id": "/",
                 "name": "PennCloud",
                 "short_name": "PennCloud",
-                "description": f"Mail, files and chat at {self._context.cluster.domain}",
-                "lang": "en",
+                "description": translate(description),
+                "lang": locale.language,
+                "dir": locale.direction,
                 "start_url": "/",
                 "scope": "/",
                 "display": "standalone",
@@ -76,7 +94,7 @@ class AppPages(Pages):
                     for name, size, purpose in icons
                 ],
                 "shortcuts": [
-                    {"name": each.label, "url": each.path}
+                    {"name": translate(each.label), "url": each.path}
                     for each in self._context.navigation.visible(is_admin=False)
                 ],
                 "share_target": {
@@ -95,16 +113,19 @@ class AppPages(Pages):
 
     def icon(self, request: WebRequest, name: str) -> bytes:
         if name not in _ICONS:
-            raise WebError(404, "File not found.")
+            raise WebError(404, "File not found.")  # not translated
         request.setHeader("content-type", "image/png")
         request.setHeader("cache-control", "public, max-age=86400")
         return self._statics.content(f"img/app/{name}")
 
     def service_worker(self, request: WebRequest) -> bytes:
         request.setHeader("content-type", "text/javascript; charset=utf-8")
-        return self._worker_script
+        locale = _locale(request)
+        if locale.language not in self._worker_scripts:
+            with speaking(locale):
+                self._worker_scripts[locale.language] = self._worker_script()
+        return self._worker_scripts[locale.language]
 
-    @cached_property
     def _worker_script(self) -> bytes:
         """The script changes with every static file, so browsers install it again after an upgrade."""
         # The query keeps all other pages from loading these files through the worker.
@@ -118,6 +139,7 @@ class AppPages(Pages):
             "pageHeaders": headers | {"content-type": "text/html; charset=utf-8"},
             "startPages": ["/", "/share", *(x.path for x in self._context.navigation.entries)],
             "maxSharedItems": MAX_SHARED_ITEMS,
+            "unnamedFile": translate(tr("Shared file")),
         }
         script = self._statics.content("js/app/service-worker.js")
         return b"const SETTINGS = %b;\n%b" % (msgspec.json.encode(settings), script)

@@ -10,6 +10,7 @@ import re
 from typing import Any, Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.identity.logins.app_logins import AppLogins, InvalidLogin
 from penncloud.services.identity.logins.app_passwords import TooManyPasswords
 from penncloud.web.core.application import Application, json_response, see_other
@@ -37,6 +38,16 @@ def app_name(user_agent: str) -> str:
         return user_agent.strip() or "App"
     kind = "Desktop" if match[2] == "mirall" else "Phone"
     return f"{kind} app on {match[1]}"
+
+
+def _app_label(name: str) -> str:
+    """Return the message for a result of `app_name`."""
+    kind, _, device = name.partition(" app on ")
+    labels = {
+        "Desktop": tr("Desktop app on {device}", device=device),
+        "Phone": tr("Phone app on {device}", device=device),
+    }
+    return labels.get(kind, name) if device else name
 
 
 class LoginPages:
@@ -73,7 +84,7 @@ class LoginPages:
         token = request.form().text("token", "") or request.query.text("token", "")
         found = await self._logins.poll(token)
         if found is None:
-            raise WebError(404, "The user has not granted access yet.")
+            raise WebError(404, "The user has not granted access yet.")  # not translated
         name, password = found
         result = {"server": base_url(request), "loginName": name, "appPassword": password}
         return json_response(request, result)
@@ -84,8 +95,8 @@ class LoginPages:
         try:
             app = await self._logins.app(token)
         except InvalidLogin as error:
-            return self._page(request, problem=str(error))
-        return self._page(request, app=app, action=_PAGE, token=token)
+            return self._page(request, problem=message_of(error))
+        return self._page(request, app=_app_label(app), action=_PAGE, token=token)
 
     async def grant(self, request: WebRequest) -> bytes:
         try:
@@ -93,13 +104,13 @@ class LoginPages:
                 request.form().text("app", ""), request.login.name, request.login
             )
         except (InvalidLogin, TooManyPasswords) as error:
-            return self._page(request, problem=str(error))
+            return self._page(request, problem=message_of(error))
         return self._page(request, is_connected=True)
 
     def phone_page(self, request: WebRequest) -> bytes:
         request.setHeader("content-security-policy", _PHONE_POLICY)
         app = app_name(request.getHeader("user-agent") or "")
-        return self._page(request, app=app, action=_PHONE_PAGE)
+        return self._page(request, app=_app_label(app), action=_PHONE_PAGE)
 
     async def grant_phone(self, request: WebRequest) -> bytes:
         """Create an app password and give it to the app in the address to which it is redirected."""
@@ -108,7 +119,7 @@ class LoginPages:
         try:
             password = await self._ways_in.create_app_password(name, app, request.login)
         except TooManyPasswords as error:
-            return self._page(request, problem=str(error))
+            return self._page(request, problem=message_of(error))
         server = base_url(request)
         return see_other(request, f"nc://login/server:{server}&user:{name}&password:{password}")
 
@@ -118,7 +129,7 @@ class LoginPages:
         name, address = request.login.name, request.client_address
         _, is_app_password, _ = await self._app_passwords.verify(name, password, address)
         if is_app_password:
-            raise WebError(403, "This client already has an app password.")
+            raise WebError(403, "This client already has an app password.")  # not translated
         app = app_name(request.getHeader("user-agent") or "")
         try:
             return {
@@ -131,7 +142,7 @@ class LoginPages:
         """Delete the password of a client from which the user has removed the account."""
         _, password = request.basic_credentials or ("", "")
         if not await self._app_passwords.revoke_used(request.login.name, password):
-            raise WebError(403, "This client does not use an app password.")
+            raise WebError(403, "This client does not use an app password.")  # not translated
         return []
 
     def _page(self, request: WebRequest, **values: Any) -> bytes:

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping, Sequence
+from datetime import tzinfo
 from typing import Final
 
 import msgspec
 from attrs import field, frozen
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.platform.i18n import Locale, reader_locale, speaking
 from penncloud.services.base.notifications import NOTIFICATIONS, News, Notification
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.notifications.announcer import MAX_PUSHED
 from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.services.notifications.translated import translated
 from penncloud.web.core.events import MAX_STREAMS
+from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.core.topics import Batch, Event, Feed
 
 _ROW_BYTES: Final = 64
@@ -41,7 +45,7 @@ def _version(news: News) -> str:
     return hashlib.sha256(msgspec.json.encode(shown)).hexdigest()[:16]
 
 
-async def state_of(cloud: Cloud, user: str, news: News) -> State:
+async def state_of(cloud: Cloud, user: str, news: News, zone: tzinfo) -> State:
     alerts = [each for each in news.notifications if news.settings.level(each.kind) == "alert"]
     if alerts and await cloud.feature(NotificationsFeature).announcer.quiet_end(user, news):
         alerts = []
@@ -49,7 +53,7 @@ async def state_of(cloud: Cloud, user: str, news: News) -> State:
         news.counts,
         {each.key: each.url for each in news.notifications},
         max((each.time for each in news.notifications), default=0.0),
-        alerts[:MAX_PUSHED][::-1],
+        [translated(each, zone) for each in reversed(alerts[:MAX_PUSHED])],
     )
 
 
@@ -66,15 +70,17 @@ class NewsTopic:
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
         rows = self._rows.get(session.name) or (NOTIFICATIONS.row(session.name),)
-        return None if parameter else _NewsFeed(session.name, rows, self)
+        if parameter:
+            return None
+        return _NewsFeed(session.name, rows, reader_locale.get(), reader_zone.get(), self)
 
-    async def read(self, user: str, cursor: str) -> Batch:
+    async def read(self, user: str, cursor: str, zone: tzinfo) -> Batch:
         news = await self._cloud.notifications.news(user)
         self._rows.put(user, tuple(news.rows), size_bytes=len(news.rows) * _ROW_BYTES)
         stamp = b" ".join(news.rows).decode()
         if (position := _version(news)) == cursor:
             return Batch([], stamp=stamp)
-        state = await state_of(self._cloud, user, news)
+        state = await state_of(self._cloud, user, news, zone)
         return Batch([Event(position, state)], stamp=stamp)
 
 
@@ -82,7 +88,10 @@ class NewsTopic:
 class _NewsFeed:
     _user: str
     rows: tuple[bytes, ...]
+    _locale: Locale
+    _zone: tzinfo
     _topic: NewsTopic = field(eq=False)
 
     async def read(self, cursor: str, version: int) -> Batch:
-        return await self._topic.read(self._user, cursor)
+        with speaking(self._locale):
+            return await self._topic.read(self._user, cursor, self._zone)

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.notifications import Settings
 from penncloud.services.cloud import Cloud
@@ -48,7 +49,7 @@ class NotificationPages(Pages):
     async def state(self, request: WebRequest) -> bytes:
         user = request.login.name
         news = await self._cloud.notifications.news(user)
-        return json_response(request, await state_of(self._cloud, user, news))
+        return json_response(request, await state_of(self._cloud, user, news, time_zone(request)))
 
     async def mark_read(self, request: WebRequest) -> bytes:
         """Clear the notifications in the field `keys`. Newer ones stay, also after "Clear all"."""
@@ -71,7 +72,7 @@ class NotificationPages(Pages):
         try:
             change = msgspec.convert(entered, SettingsChange)
         except msgspec.ValidationError as error:
-            raise WebError(400, "Choose one of the offered values.") from error
+            raise WebError(400, tr("Choose one of the offered values.")) from error
         try:
             await self._feature.choices.change(request.login.name, change, str(time_zone(request)))
         except BadSettings as error:
@@ -94,5 +95,5 @@ class NotificationPages(Pages):
             zone=str(time_zone(request)),
             kinds=self._cloud.notifications.kinds,
             recovery_address=account.recovery_address,
-            done="Saved." if request.query.text("saved", "") else "",
+            done=tr("Saved.") if request.query.text("saved", "") else "",
         )

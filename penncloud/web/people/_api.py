@@ -36,6 +36,13 @@ class Profile(msgspec.Struct):
     is_group: bool
 
 
+class FullProfile(Profile):
+    """A profile with the choices that others do not see. Empty ones follow the browser."""
+
+    language: str
+    region: str
+
+
 class FoundPeople(msgspec.Struct):
     people: list[Profile]
 
@@ -48,14 +55,17 @@ class ProfilePhoto(msgspec.Struct):
 
 
 class NewProfile(Body, frozen=True):
-    """Missing fields stay as they are. An empty text removes a name or zone, and null the photo.
+    """Missing fields stay as they are. An empty text removes a value, and null the photo.
 
     `time_zone` is a name such as Europe/Berlin. `photo` is a picture file, whose middle is used.
+    `language` is a tag such as de. `region`, such as de-CH, chooses the formats of dates and numbers.
     """
 
     full_name: _Text | UnsetType = UNSET
     time_zone: _Text | UnsetType = UNSET
     photo: Base64 | UnsetType | None = UNSET
+    language: _Text | UnsetType = UNSET
+    region: _Text | UnsetType = UNSET
 
 
 def _profile(person: Person) -> Profile:
@@ -64,18 +74,23 @@ def _profile(person: Person) -> Profile:
     )
 
 
+def _full_profile(person: Person) -> FullProfile:
+    public = msgspec.structs.asdict(_profile(person))
+    return FullProfile(**public, language=person.language, region=person.region)
+
+
 def _max_body_bytes(_: object) -> int:
     return MAX_PICTURE_BYTES * 4 // 3 + FORM_BYTES
 
 
-async def _change(call: Call, name: str, body: NewProfile) -> Profile:
+async def _change(call: Call, name: str, body: NewProfile) -> FullProfile:
     photo: Photo | UnsetType | None
     if isinstance(body.photo, bytes):
         photo = await make_photo(call.context.renderer, call.user, body.photo)
     else:
         photo = body.photo
-    change = ProfileChange(body.full_name, body.time_zone, photo)
-    return _profile(await call.cloud.user_admin.change_profile(call.user, name, change))
+    change = ProfileChange(body.full_name, body.time_zone, photo, body.language, body.region)
+    return _full_profile(await call.cloud.user_admin.change_profile(call.user, name, change))
 
 
 @own_api.route("GET", "/people")
@@ -103,15 +118,21 @@ async def get_photo(call: Call, name: Name) -> ProfilePhoto:
     return ProfilePhoto(photo.content_type, photo.content)
 
 
+@own_api.route("GET", "/account/profile")
+async def get_own_profile(call: Call) -> FullProfile:
+    """Return your profile, with your language and region."""
+    return _full_profile(await call.cloud.people.get(call.user))
+
+
 @own_api.route("PATCH", "/account/profile", *_REFUSALS, max_body_bytes=_max_body_bytes)
-async def change_own_profile(call: Call, body: NewProfile) -> Profile:
-    """Change your full name, time zone or photo."""
+async def change_own_profile(call: Call, body: NewProfile) -> FullProfile:
+    """Change your full name, time zone, language, region or photo."""
     return await _change(call, call.user, body)
 
 
 @api.route(
     "PATCH", "/users/{name}/profile", _NO_SUCH_USER, *_REFUSALS, max_body_bytes=_max_body_bytes
 )
-async def change_profile(call: Call, name: Name, body: NewProfile) -> Profile:
-    """Change the full name, time zone or photo of a user."""
+async def change_profile(call: Call, name: Name, body: NewProfile) -> FullProfile:
+    """Change the full name, time zone, language, region or photo of a user."""
     return await _change(call, call.name(name), body)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import Person
@@ -44,12 +45,16 @@ class FieldRoutes(Pages):
     async def _choice(self, person: Person) -> Choice:
         name, problem = person.name, ""
         if "@" in name:
-            problem = f"“{name[:100]}” is not an address in a domain of this cloud."
+            problem = tr("“{name}” is not an address in a domain of this cloud.", name=name[:100])
         elif await self._cloud.accounts.exists(name):
             pass
         elif await find_group(self._cloud.table, name):
             person = Person(name, is_group=True)
-            problem = "" if self._with_groups else f"{name} is a group. Enter its members."
+            problem = (
+                "" if self._with_groups else tr("{name} is a group. Enter its members.", name=name)
+            )
+        elif self._with_groups:
+            problem = tr("There is no user or group “{name}”.", name=name[:100])
         else:
-            problem = f"There is no user {'or group ' * self._with_groups}“{name[:100]}”."
+            problem = tr("There is no user “{name}”.", name=name[:100])
         return Choice(name, name, person, problem)

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
+from penncloud.platform.i18n.catalogues import languages
+from penncloud.platform.i18n.formats import date_text
+from penncloud.platform.i18n.locales import names_of
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import (
     MAX_FULL_NAME_CHARS,
@@ -13,14 +18,19 @@ from penncloud.services.identity.profiles import (
     Person,
     ProfileChange,
     check_full_name,
+    check_language,
+    check_region,
     check_time_zone,
     city_zones,
 )
+from penncloud.services.identity.regions import REGIONS, region_label
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+
+_FIELDS: Final = ("full_name", "time_zone", "language", "region")
 
 
 class ProfilePages(Pages):
@@ -28,23 +38,27 @@ class ProfilePages(Pages):
 
     async def show(self, request: WebRequest, name: str = "") -> bytes:
         person = await self._person(request, name)
-        return self._page(request, person, person.full_name, person.time_zone)
+        return self._page(request, person, person)
 
     async def change(self, request: WebRequest, name: str = "") -> bytes:
         """Save the fields that the form has, or none of them."""
         form, picture = request.form_with_file("photo")
         actor, person = request.login.name, await self._person(request, name)
-        full_name = form.text("full_name", person.full_name)
-        time_zone = form.text("time_zone", person.time_zone)
+        typed = replace(person, **{x: form.text(x, getattr(person, x)) for x in _FIELDS})
         try:
-            changes = ProfileChange(check_full_name(full_name), check_time_zone(time_zone))
+            changes = ProfileChange(
+                check_full_name(typed.full_name),
+                check_time_zone(typed.time_zone),
+                language=check_language(typed.language),
+                region=check_region(typed.region),
+            )
             if "remove_photo" in form.fields:
                 changes = replace(changes, photo=None)
             elif picture:
                 photo = await make_photo(self._context.renderer, actor, picture)
                 changes = replace(changes, photo=photo)
         except BadProfile as error:
-            return self._page(request, person, full_name, time_zone, sentence(error))
+            return self._page(request, person, typed, sentence(error))
         await self._cloud.user_admin.change_profile(actor, person.name, changes)
         path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
         return see_other(request, f"{path}?saved=1")
@@ -54,7 +68,7 @@ class ProfilePages(Pages):
         is_large = request.query.text("size", "") == "large"
         photo = await self._cloud.people.photo(name, is_large=is_large)
         if photo is None:
-            raise WebError(404, "There is no such photo.")
+            raise WebError(404, tr("There is no such photo."))
         is_present = request.query.text("id", "") == photo.id
         request.setHeader("content-type", photo.content_type)
         request.setHeader(
@@ -70,7 +84,13 @@ class ProfilePages(Pages):
             await get_account(self._cloud.table, name)
         now = datetime.fromtimestamp(self._context.environment.now(), who.zone)
         local_time = f"{now:%H:%M}" if who.time_zone else ""
-        return self._context.page(request, "people/card.html", who=who, local_time=local_time)
+        return self._context.page(
+            request,
+            "people/card.html",
+            who=who,
+            local_time=local_time,
+            clock=date_text(now, "jm") or local_time,
+        )
 
     async def _person(self, request: WebRequest, name: str) -> Person:
         """Raises NoSuchAccount."""
@@ -79,18 +99,17 @@ class ProfilePages(Pages):
         account = await get_account(self._cloud.table, self._user_name(name))
         return await self._cloud.people.get(account.name)
 
-    def _page(
-        self, request: WebRequest, person: Person, full_name: str, time_zone: str, problem: str = ""
-    ) -> bytes:
+    def _page(self, request: WebRequest, person: Person, typed: Person, problem: str = "") -> bytes:
         return self._context.page(
             request,
             "people/profile.html",
             problem,
             who=person,
-            full_name=full_name,
-            time_zone=time_zone,
+            typed=typed,
+            languages={each: names_of(each)[0] for each in languages()},
+            regions={each: region_label(each) for each in (*REGIONS, person.region) if each},
             zones=city_zones(),
-            done="Profile saved." if request.query.text("saved", "") else "",
+            done=tr("Profile saved.") if request.query.text("saved", "") else "",
             max_name_chars=MAX_FULL_NAME_CHARS,
             max_bytes=MAX_PICTURE_BYTES,
         )

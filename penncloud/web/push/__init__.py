@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from penncloud.platform.i18n import tr
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.push.client import PushFailed
 from penncloud.services.push.devices import ListedDevice, NoSuchDevice, device_id
 from penncloud.services.push.feature import PushFeature
@@ -16,8 +18,8 @@ from penncloud.web.core.endpoints import Name, Page, Paging, Refusal
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
-    "removed": "The device gets no more push messages.",
-    "sent": "The push service has taken the test. It should appear in a few seconds.",
+    "removed": tr("The device gets no more push messages."),
+    "sent": tr("The push service has taken the test. It should appear in a few seconds."),
 }
 _NO_SUCH_DEVICE: Final = Refusal(404, "no_such_device", NoSuchDevice)
 
@@ -59,6 +61,7 @@ def mount(app: Application, context: WebContext) -> None:
             409,
             done=_DONE.get(request.query.text("done", ""), ""),
             devices=await push.devices.listed(request.login.name),
+            device_label=device_label,
             own_id=device_id(request.login.id),
         )
 
@@ -85,5 +88,5 @@ def mount(app: Application, context: WebContext) -> None:
         try:
             await push.sender.send_test(request.login.name, request.form().text("id"))
         except PushFailed as error:
-            return await show(request, f"The test was not sent: {error}.")
+            return await show(request, tr("The test was not sent: {reason}.", reason=error))
         return see_other(request, "/account/push?done=sent")

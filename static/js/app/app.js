@@ -1,6 +1,7 @@
 // What every page does for the installed app: the service worker, the push subscription, and files that other apps have shared.
 
 import { userName } from "../http.js";
+import { language } from "../i18n.js";
 import { forgotten, SHARED_SEEN } from "./privacy.js";
 import { CHOSEN_CHANNEL, waitingItems } from "./shared-items.js";
 
@@ -33,5 +34,5 @@ followShared().catch(() => {});
 if (userName) {
   forgotten.then(() => localStorage.getItem("push") && import("./push.js")).catch(() => {});
   // After the page is loaded, so that the two do not compete. Private windows can refuse it.
-  addEventListener("load", () => navigator.serviceWorker?.register("/service-worker.js").catch(() => {}));
+  addEventListener("load", () => navigator.serviceWorker?.register(`/service-worker.js?language=${language}`).catch(() => {}));
 }

@@ -1,6 +1,7 @@
 // The buttons that turn push messages on and off in this browser.
 
 import { RequestFailed } from "../http.js";
+import { tr } from "../i18n.js";
 import { pushState, subscribeToPush, unsubscribeFromPush } from "./push.js";
 
 const root = document.querySelector("[data-push]");
@@ -14,7 +15,7 @@ async function showState() {
 }
 
 function showProblem(error) {
-  problem.textContent = error instanceof RequestFailed ? error.message : `The browser cannot use its push service: ${error.message}`;
+  problem.textContent = error instanceof RequestFailed ? error.message : tr("The browser cannot use its push service: {reason}", { reason: error.message });
   problem.hidden = false;
 }
 

@@ -1,6 +1,7 @@
 // The subscription of this browser to push messages. The server ties it to the session.
 
 import { getJson, postJson, request, sessionName } from "../http.js";
+import { language } from "../i18n.js";
 
 // While push messages are on: the session and the endpoint that the server has got.
 const KEY = "push";
@@ -29,7 +30,7 @@ export async function pushState() {
 /** Subscribe. The user must have allowed notifications. */
 export async function subscribeToPush() {
   const { key } = await getJson("/account/push/state");
-  await navigator.serviceWorker.register("/service-worker.js");
+  await navigator.serviceWorker.register(`/service-worker.js?language=${language}`);
   const { pushManager } = await navigator.serviceWorker.ready;
   // An old one can belong to another key, or be unknown to its service by now.
   await (await pushManager.getSubscription())?.unsubscribe();

@@ -69,7 +69,7 @@ async function receiveShare(request) {
 
 async function keepShared(form) {
   const files = form.getAll("files").filter((file) => file instanceof File && (file.name || file.size));
-  const items = files.map((file) => [{ name: file.name || "Shared file", modified: file.lastModified }, file]);
+  const items = files.map((file) => [{ name: file.name || SETTINGS.unnamedFile, modified: file.lastModified }, file]);
   // Apps often repeat the title or the link in the text.
   const [title, text, url] = ["title", "text", "url"].map((name) => String(form.get(name) ?? "").trim());
   const isTitleNew = !text.includes(title) && !files.some((file) => file.name === title);
@@ -78,11 +78,11 @@ async function keepShared(form) {
     items.push([{ title: title.slice(0, 80) }, lines.join("\n")]);
   }
   if (!items.length) {
-    throw new Error("Nothing was shared.");
+    throw new Error("Nothing was shared."); // not translated
   }
   const cache = await caches.open(SHARED_CACHE);
   if ((await cache.keys()).length + items.length > SETTINGS.maxSharedItems) {
-    throw new DOMException("Too many items are waiting.", "QuotaExceededError");
+    throw new DOMException("Too many items are waiting.", "QuotaExceededError"); // not translated
   }
   const keys = items.map(([facts]) => `/share/${crypto.randomUUID()}?${new URLSearchParams({ ...facts, time: Date.now() })}`);
   try {

@@ -3,6 +3,7 @@
 import { pickFolder } from "../files/picker.js";
 import { createTransfer } from "../files/transfers.js";
 import { getJson } from "../http.js";
+import { tr, trn } from "../i18n.js";
 import { sizeText } from "../sizes.js";
 import { forgotten } from "./privacy.js";
 import { CHOSEN_CHANNEL, fileOf, removeItems, waitingItems } from "./shared-items.js";
@@ -31,8 +32,8 @@ async function remove(row) {
 async function addRow(item, file) {
   const row = document.querySelector("[data-item]").content.firstElementChild.cloneNode(true);
   row.querySelector(".text").textContent = item.name ?? (await file.text());
-  row.querySelector("small").textContent = item.name ? sizeText(file.size) : "Text";
-  row.querySelector("button").setAttribute("aria-label", `Discard ${item.name ?? "the text"}`);
+  row.querySelector("small").textContent = item.name ? sizeText(file.size) : tr("Text");
+  row.querySelector("button").setAttribute("aria-label", item.name ? tr("Discard {name}", { name: item.name }) : tr("Discard the text"));
   row.querySelector("button").addEventListener("click", () => choices.disabled || remove(row));
   rows.set(row, { item, file });
   list.append(row);
@@ -48,22 +49,22 @@ async function showPreview(row, file) {
 /** Return a name that the server accepts. Other apps do not know its rules, and a text has none. */
 function nameOf({ name, title }) {
   const clean = (text) => text.replace(/[\p{Cc}/\u202a-\u202e\u2066-\u2069]+/gu, " ").trim();
-  return name === undefined ? `${[...clean(title)].slice(0, 60).join("") || "Shared text"}.txt` : clean(name) || "Shared file";
+  return name === undefined ? `${[...clean(title)].slice(0, 60).join("") || tr("Shared text")}.txt` : clean(name) || tr("Shared file");
 }
 
 async function upload(row, folder) {
   const { item, file } = rows.get(row);
   const name = nameOf(item);
   if (file.size > Number(root.dataset.maxBytes)) {
-    throw new Error(`Larger than ${sizeText(Number(root.dataset.maxBytes))}`);
+    throw new Error(tr("Larger than {size}", { size: sizeText(Number(root.dataset.maxBytes)) }));
   }
-  const showProgress = (sent) => (row.querySelector("small").textContent = `${sizeText(sent)} of ${sizeText(file.size)}`);
+  const showProgress = (sent) => (row.querySelector("small").textContent = tr("{sent} of {total}", { sent: sizeText(sent), total: sizeText(file.size) }));
   // With the same id, a repetition after a lost response stores no second file.
   await createTransfer({ id: item.id, file, folder, name }, { keep: "both" }, showProgress).send();
 }
 
 async function save() {
-  const folder = await pickFolder({ title: "Save in a folder", action: "Save here", start: root.dataset.root });
+  const folder = await pickFolder({ title: tr("Save in a folder"), action: tr("Save here"), start: root.dataset.root });
   if (!folder) {
     return;
   }
@@ -75,11 +76,11 @@ async function save() {
     try {
       await upload(row, folder.id);
       saved += 1;
-      done.firstElementChild.textContent = `${saved} ${saved === 1 ? "file" : "files"} saved in “${folder.name}”.`;
+      done.firstElementChild.textContent = trn("{count} file saved in “{folder}”.", "{count} files saved in “{folder}”.", saved, { folder: folder.name });
       done.hidden = false;
       await remove(row);
     } catch (error) {
-      problem.textContent = `Not saved. ${error.message}`;
+      problem.textContent = tr("Not saved. {reason}", { reason: error.message });
       problem.hidden = false;
     }
   }

@@ -36,12 +36,33 @@ class CommandCase(SynchronousTestCase):
 class ProfileTests(CommandCase):
     def test_profile_is_changed_and_shown(self) -> None:
         self.successResultOf(self.world.cloud.accounts.create_without_password("ada"))
-        self.run_command("user", "profile", "Ada", "--full-name=Ada King", "--time-zone=london")
+        self.run_command(
+            "user",
+            "profile",
+            "Ada",
+            "--full-name=Ada King",
+            "--time-zone=london",
+            "--language=German",
+        )
         shown = self.run_command("user", "profile", "ada")
-        self.assertEqual(shown, "full name: Ada King\ntime zone: Europe/London\nphoto: none\n")
         self.assertEqual(
-            json.loads(self.run_command("user", "profile", "ada", "--time-zone=", "--json")),
-            {"name": "ada", "full_name": "Ada King", "time_zone": "", "has_photo": False},
+            shown,
+            "full name: Ada King\ntime zone: Europe/London\nphoto: none\nlanguage: de\nregion: automatic\n",
+        )
+        self.assertEqual(
+            json.loads(
+                self.run_command(
+                    "user", "profile", "ada", "--time-zone=", "--region=de_CH", "--json"
+                )
+            ),
+            {
+                "name": "ada",
+                "full_name": "Ada King",
+                "time_zone": "",
+                "language": "de",
+                "region": "de-CH",
+                "has_photo": False,
+            },
         )
         with self.assertRaises(ConfigurationError):
             self.run_command("user", "profile", "ada", "--photo=missing.jpg")

@@ -98,7 +98,7 @@ PAGES = [
     does("(POST /account/oidc password=$password|GET /account/oidc/confirm)", USERS, status=502),
 ]
 PROGRAMS = [
-    does("GET /api/v1/account", USERS),
+    does("GET /api/v1/account(|/profile)", USERS),
     does("GET /api/v1/account/oidc-link", USERS, status=404),
     changes('PATCH /api/v1/account/profile {"full_name": "New"}', HOLD),
     does("(GET|POST) /index.php/login/flow", USERS),

@@ -25,6 +25,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr, translate, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.formats.times import utc_time
@@ -44,11 +45,7 @@ from penncloud.services.identity.credentials import (
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.rows import USER_ROWS
-from penncloud.store.table import (
-    Conflict,
-    StorageFull,
-    Table,
-)
+from penncloud.store.table import Conflict, StorageFull, Table
 
 ACCOUNT_SCOPE: Final = "account"
 GROUPS_SCOPE: Final = "groups"
@@ -147,7 +144,7 @@ class ApiTokens:
         token = f"{_BEGINNING}{name}_{self._environment.entropy(24).hex()}"
         record = StoredToken(
             _hash(token),
-            " ".join(label.split())[:MAX_LABEL_CHARACTERS] or "Script",
+            " ".join(label.split())[:MAX_LABEL_CHARACTERS] or translate(trc("a program", "Script")),
             tuple(each for each in self.scopes if each in scopes),
             now,
             min((each for each in ends if each is not None), default=None),
@@ -157,37 +154,60 @@ class ApiTokens:
         created = _describe(record)
         if ADMIN_SCOPE in scopes or actor != name:
             await self._audit.record(actor, "create API token", _audit_text(name, created))
-        await self._ways_in.announce(name, f"New API token “{created.label}”", "/account/tokens")
+        await self._ways_in.announce(
+            name, tr("New API token “{label}”", label=created.label), "/account/tokens"
+        )
         return token, created
 
     def _check(self, scopes: Collection[str], days: int | None, creator: Rights | None) -> None:
         choices = ", ".join(self.scopes)
         if not scopes:
-            raise TokenRefused(f"choose at least one scope: {choices}")
+            raise TokenRefused(tr("choose at least one scope: {choices}", choices=choices))
         for scope in scopes:
             if scope not in self.scopes:
-                raise TokenRefused(f"there is no scope “{scope[:100]}”, only {choices}")
+                raise TokenRefused(
+                    tr(
+                        "there is no scope “{scope}”, only {choices}",
+                        scope=scope[:100],
+                        choices=choices,
+                    )
+                )
             if creator is not None and scope not in creator.scopes:
-                raise TokenTooStrong(f"this token does not have the scope “{scope}” itself")
+                raise TokenTooStrong(
+                    tr("this token does not have the scope “{scope}” itself", scope=scope)
+                )
         if days is not None and not 1 <= days <= MAX_DAYS:
-            raise TokenRefused(f"a token expires after 1 to {MAX_DAYS:,} days, or never")
+            raise TokenRefused(
+                tr(
+                    "a token expires after 1 to {limit} days, or never",
+                    limit=Number(MAX_DAYS, has_commas=True),
+                )
+            )
 
     @retry_on_conflict
     async def _store(self, name: str, record: StoredToken, requester: Requester) -> None:
         account = await account_for(self._table, name, requester)
         if account.disabled:
-            raise TokenRefused(f"the account {name} is disabled")
+            raise TokenRefused(tr("the account {name} is disabled", name=name))
         if ADMIN_SCOPE in record.scopes and not account.is_admin:
-            raise TokenTooStrong(f"the scope “{ADMIN_SCOPE}” is only for administrators")
+            raise TokenTooStrong(
+                tr("the scope “{scope}” is only for administrators", scope=ADMIN_SCOPE)
+            )
         row = USER_ROWS.open(self._table, name)
         tokens = {each.key: each async for each in row.scan(API_TOKENS)}
         if len(tokens) >= MAX_TOKENS:
-            raise TokenRefused(f"an account can have {MAX_TOKENS} tokens; revoke one first")
+            raise TokenRefused(
+                trn(
+                    "an account can have {count} token; revoke one first",
+                    "an account can have {count} tokens; revoke one first",
+                    MAX_TOKENS,
+                )
+            )
         conditions, ancestor = [account.if_unchanged], record.creator
         while ancestor:
             stored = tokens.get(ancestor)
             if stored is None or stored.value.is_revoked:
-                raise TokenRefused("this token has been revoked")
+                raise TokenRefused(tr("this token has been revoked"))
             conditions.append(stored.if_unchanged())
             ancestor = stored.value.creator
         await row.mutate([*conditions, API_TOKENS[record.id].put(record)])
@@ -205,7 +225,7 @@ class ApiTokens:
         await get_account(self._table, name)
         record = next((each for each in await self._records(name) if each.id == id_), None)
         if record is None:
-            raise NoSuchToken(f"there is no token with the id “{id_[:100]}”")
+            raise NoSuchToken(tr("there is no token with the id “{id}”", id=id_[:100]))
         row = USER_ROWS.open(self._table, name)
         # With full disks, no token can be created either.
         with contextlib.suppress(StorageFull):

@@ -16,6 +16,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.idempotency import DAY_AND_ID, IdempotencyMarks
 from penncloud.services.base.random_codes import new_random_code
 from penncloud.services.base.records import TEXT, RowKind
@@ -79,14 +80,14 @@ class AppLogins:
         login_id, app = await self._read_page(page_token)
         await self._granted.delete_expired()
         if await self._granted.get(login_id) is not None:
-            raise InvalidLogin("This app has already been connected.")
+            raise InvalidLogin(tr("This app has already been connected."))
         # The app gets the password as soon as there is a mark, so the password must exist before.
         password = await self._password(login_id)
         await self._ways_in.create_app_password(user, app, requester, password)
         try:
             await self._row.mutate(self._granted.put(login_id, user))
         except Conflict as conflict:
-            raise InvalidLogin("This app has already been connected.") from conflict
+            raise InvalidLogin(tr("This app has already been connected.")) from conflict
 
     async def poll(self, poll_token: str) -> tuple[str, str] | None:
         """Return the username and the app password, or None if access has not been granted."""
@@ -100,7 +101,7 @@ class AppLogins:
         """Return the id of the login and the name of the app."""
         page = await self._tokens.read("app-page", page_token)
         if page is None:
-            raise InvalidLogin("This link has expired. Please start again in the app.")
+            raise InvalidLogin(tr("This link has expired. Please start again in the app."))
         login_id, _, app = base64url.decode(page).decode().partition(" ")
         return login_id, app
 

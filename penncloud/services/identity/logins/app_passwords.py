@@ -14,15 +14,11 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.base.records import Row, Slot
-from penncloud.services.identity.accounts import (
-    ACCOUNT,
-    Account,
-    account_in,
-    is_valid_name,
-)
+from penncloud.services.identity.accounts import ACCOUNT, Account, account_in, is_valid_name
 from penncloud.services.identity.credentials import (
     APP_PASSWORDS,
     REVOCATION_ID,
@@ -80,7 +76,7 @@ class AppPasswords:
         """
         account = await account_for(self._table, name, requester)
         if len(await self.all(name)) >= MAX_PER_ACCOUNT:
-            raise TooManyPasswords("Please delete an app password that you no longer use.")
+            raise TooManyPasswords(tr("Please delete an app password that you no longer use."))
         password = password or new_random_code(self._environment.entropy)
         record = StoredAppPassword(label.strip()[:MAX_LABEL_CHARACTERS], self._environment.now())
         put = APP_PASSWORDS[hash_random_code(password)].put(record)

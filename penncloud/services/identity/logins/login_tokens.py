@@ -12,6 +12,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.random_codes import hash_random_code
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.authentication import Authenticator, ConnectionLogin
@@ -21,7 +22,7 @@ class TokenEnded(PennCloudError):
     """The token is invalid or has expired, or its login has ended."""
 
     def __init__(self) -> None:
-        super().__init__("this address is no longer valid")
+        super().__init__(tr("this address is no longer valid"))
 
 
 @frozen

@@ -17,6 +17,7 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
@@ -127,10 +128,10 @@ class Passkeys:
                 require_user_verification=True,
             )
         except (WebAuthnException, ValueError, KeyError) as error:
-            raise InvalidPasskey("The passkey was not created. Please try again.") from error
+            raise InvalidPasskey(tr("The passkey was not created. Please try again.")) from error
         passkey = Passkey(
             credential.id,
-            label.strip()[:MAX_LABEL_CHARACTERS] or "Passkey",
+            label.strip()[:MAX_LABEL_CHARACTERS] or translate(tr("Passkey")),
             verified.credential_public_key,
             self._now(),
             verified.sign_count,
@@ -139,7 +140,7 @@ class Passkeys:
         def add(old: SecondFactors) -> SecondFactors:
             others = [each for each in old.passkeys if each.id != passkey.id]
             if len(others) >= MAX_PER_ACCOUNT:
-                raise InvalidPasskey("Please delete a passkey that you no longer use.")
+                raise InvalidPasskey(tr("Please delete a passkey that you no longer use."))
             return msgspec.structs.replace(old, passkeys=(*others, passkey))
 
         return await self._two_factor.change(name, add, requester)
@@ -168,7 +169,7 @@ class Passkeys:
         known = (await self._two_factor.get(name)).passkeys if account else ()
         passkey = next((each for each in known if each.id == credential.id), None)
         if account is None or account.disabled or passkey is None:
-            raise InvalidPasskey("This passkey does not belong to an account. Was it deleted?")
+            raise InvalidPasskey(tr("This passkey does not belong to an account. Was it deleted?"))
         try:
             verified = verify_authentication_response(
                 credential=msgspec.to_builtins(credential),
@@ -180,7 +181,7 @@ class Passkeys:
                 require_user_verification=True,
             )
         except (WebAuthnException, ValueError) as error:
-            raise InvalidPasskey("The passkey was not accepted. Please try again.") from error
+            raise InvalidPasskey(tr("The passkey was not accepted. Please try again.")) from error
         used = msgspec.structs.replace(
             passkey, sign_count=verified.new_sign_count, used=self._now()
         )
@@ -188,7 +189,7 @@ class Passkeys:
         if challenge_created <= passkey.used or not await self._two_factor.update_passkey(
             name, passkey, used
         ):
-            raise InvalidPasskey("The passkey was used at the same time. Please try again.")
+            raise InvalidPasskey(tr("The passkey was used at the same time. Please try again."))
         return account
 
     async def _new_challenge(self, client: str) -> bytes:
@@ -202,10 +203,10 @@ class Passkeys:
             challenge = base64url.decode(msgspec.json.decode(data, type=_ClientData).challenge)
             value = await self._tokens.read("passkey", challenge.decode())
         except (msgspec.DecodeError, ValueError) as error:
-            raise InvalidPasskey("Your browser sent an invalid response.") from error
+            raise InvalidPasskey(tr("Your browser sent an invalid response.")) from error
         token_client, _, created = (value or "").rpartition(" ")
         if value is None or token_client != client:
-            raise InvalidPasskey("That took too long. Please try again.")
+            raise InvalidPasskey(tr("That took too long. Please try again."))
         return challenge, float(created)
 
 
@@ -213,7 +214,7 @@ def _decode(response: str) -> _Credential:
     try:
         return msgspec.json.decode(response, type=_Credential)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise InvalidPasskey("Your browser sent an invalid response.") from error
+        raise InvalidPasskey(tr("Your browser sent an invalid response.")) from error
 
 
 def _name(credential: _Credential) -> str:

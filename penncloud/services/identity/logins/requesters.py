@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.accounts import (
     ACCOUNT,
     Account,
@@ -40,16 +41,18 @@ async def account_for(table: Table, name: str, requester: Requester) -> Account:
     elif isinstance(requester, Session):
         requester = requester.account
     if not is_valid_name(name):
-        raise NoSuchAccount(f"There is no account {name}.")
+        raise NoSuchAccount(tr("There is no account {name}.", name=name))
     loaded = await USER_ROWS.open(table, name).load([ACCOUNT, REVOCATION_ID, REVOKING, *sessions])
     account = account_in(name, loaded[ACCOUNT])
     if account is None:
-        raise NoSuchAccount(f"There is no account {name}.")
+        raise NoSuchAccount(tr("There is no account {name}.", name=name))
     has_ended = not all(loaded[each] for each in sessions)
     if isinstance(requester, Account) and requester.version != account.version:
         was_revoked = loaded[REVOCATION_ID].version > requester.version
         has_new_password = account.password_hash != requester.password_hash
         has_ended = was_revoked or has_new_password or account.disabled
     if has_ended or loaded[REVOKING]:
-        raise AccessChanged(f"Access to the account {name} was just revoked. Please try again.")
+        raise AccessChanged(
+            tr("Access to the account {name} was just revoked. Please try again.", name=name)
+        )
     return account

@@ -16,25 +16,17 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
 from penncloud.services.base.records import Span
-from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.accounts import (
-    Account,
-    Accounts,
-    Revocation,
-    get_account,
-)
+from penncloud.services.formats.times import day_message, utc_time
+from penncloud.services.identity.accounts import Account, Accounts, Revocation, get_account
 from penncloud.services.identity.credentials import API_TOKENS, APP_PASSWORDS, REVOKING, SESSIONS
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.rows import USER_ROWS
-from penncloud.store.table import (
-    Conflict,
-    Table,
-    Unavailable,
-)
+from penncloud.store.table import Conflict, Table, Unavailable
 
 FINISH_REVOCATION: Final = JobKind(
     "revocation",
@@ -52,6 +44,19 @@ _COUNTED: Final[Mapping[str, Span[str, Any]]] = {
     "app_passwords": APP_PASSWORDS,
     "tokens": API_TOKENS,
 }
+_ENDED: Final[Mapping[str, str]] = {
+    "sessions": trc("ended", "sessions"),
+    "app_passwords": trc("ended", "app passwords"),
+    "tokens": trc("ended", "tokens"),
+    "provider_links": trc("ended", "provider links"),
+    "recovery_addresses": trc("ended", "recovery addresses"),
+    "invitations": trc("ended", "invitations"),
+    "machine_invitations": trc("ended", "machine invitations"),
+    "webhooks": trc("ended", "webhooks"),
+    "scheduled_messages": trc("ended", "scheduled messages"),
+    "forwarding_addresses": trc("ended", "forwarding addresses"),
+    "push_devices": trc("ended", "push devices"),
+}
 
 
 class Revoked(msgspec.Struct, frozen=True):
@@ -68,20 +73,27 @@ class Revoked(msgspec.Struct, frozen=True):
 
     @property
     def summary(self) -> str:
-        counts = (f"{kind.replace('_', ' ')} ({count})" for kind, count in self.ended.items())
-        return ", ".join(counts) or "nothing"
+        counts = [
+            Listed.of((_ENDED.get(kind, kind.replace("_", " ")), f"({count})"), " ")
+            for kind, count in self.ended.items()
+        ]
+        return Listed.of(counts, ", ") if counts else trc("ended", "nothing")
 
     def sentences(self, name: str) -> list[str]:
         """Return what has ended, and what an administrator still has to do."""
-        found = [f"Ended: {self.summary}."]
+        found: list[str] = [tr("Ended: {things}.", things=self.summary)]
         if not self.has_password:
-            found.append(f"{name} has no password, and needs a link to choose one.")
+            found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
         if self.two_factor:
-            found.append("The second factors stay. Turn them off if an intruder has added one.")
+            found.append(tr("The second factors stay. Turn them off if an intruder has added one."))
         if self.access_ends:
             found.append(
-                f"Access ends on {self.access_ends:%Y-%m-%d}, unless the account is linked to the"
-                f" provider again, or you run “penncloud oidc unlink {name}”."
+                tr(
+                    "Access ends on {day}, unless the account is linked to the provider again, or you"
+                    " run “penncloud oidc unlink {name}”.",
+                    day=day_message(self.access_ends),
+                    name=name,
+                )
             )
         return found
 
@@ -193,7 +205,10 @@ class Revocations:
         revoked = Revoked(dict(ended), new.has_password, new.two_factor, ends)
         await self._audit.finish(entry, f"ended {revoked.summary}")
         if old.is_linked:
-            title, text = "The link to your organisation has ended", "You can link again here."
+            title, text = (
+                tr("The link to your organisation has ended"),
+                tr("You can link again here."),
+            )
             await self._ways_in.announce(new.name, title, "/account#oidc", text)
         return revoked
 

@@ -13,6 +13,7 @@ import base64
 import hashlib
 import hmac
 import re
+import unicodedata
 from collections.abc import Callable
 from typing import Final
 
@@ -21,15 +22,12 @@ from pyotp import TOTP
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.base.records import Column, Row, json_of
 from penncloud.services.formats import base64url
-from penncloud.services.identity.accounts import (
-    Account,
-    Accounts,
-    is_valid_name,
-)
+from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
 from penncloud.services.identity.credentials import PENDING_LOGINS, TRUSTED_DEVICES
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.rows import USER_ROWS
@@ -106,7 +104,7 @@ class TwoFactor:
         """
         step = self._find_step(secret, code, 0)
         if step is None:
-            raise WrongCode("This code is wrong or has expired. Please enter the current one.")
+            raise WrongCode(tr("This code is wrong or has expired. Please enter the current one."))
         return await self.change(
             name,
             lambda old: msgspec.structs.replace(old, app_secret=secret, last_step=step),
@@ -250,7 +248,7 @@ class TwoFactor:
         if not _SECRET.fullmatch(secret):
             return None
         totp = TOTP(secret)
-        typed = "".join(code.split()).encode()
+        typed = "".join(unicodedata.normalize("NFKC", code).split()).encode()
         current = int(self._environment.now()) // totp.interval
         for step in range(current - _MAX_STEP_DIFFERENCE, current + _MAX_STEP_DIFFERENCE + 1):
             if step > last_step and hmac.compare_digest(totp.generate_otp(step).encode(), typed):

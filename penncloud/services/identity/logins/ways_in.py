@@ -8,12 +8,14 @@ from attrs import frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
 from penncloud.services.base.notifications import (
     UNALERTED,
     Notification,
     Notifications,
     Source,
+    shortened,
 )
 from penncloud.services.base.records import json_of
 from penncloud.services.identity.accounts import Account, Accounts
@@ -25,6 +27,7 @@ from penncloud.services.identity.logins.two_factor import TwoFactor
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import StorageFailed, Table, Unavailable
 
+_NOT_YOURS: Final = tr("Not yours? Open this to remove it, and change your password.")
 ANNOUNCE: Final = JobKind(
     "announcement",
     "Tells a user of the ways in that were added while notifications were unavailable.",
@@ -70,7 +73,7 @@ class WaysIn:
         user: str,
         title: str,
         page: str,
-        text: str = "Not yours? Open this to remove it, and change your password.",
+        text: str = _NOT_YOURS,
         *,
         place: str = "account",
         alerts: bool = True,
@@ -83,7 +86,7 @@ class WaysIn:
         # Without a fragment, the page on which an intruder has just added it would clear the notification.
         url = page if "#" in page else f"{page}#top"
         kind = "access" if alerts else UNALERTED
-        notification = Notification(key, kind, title, text, url, user)
+        notification = shortened(Notification(key, kind, title, text, url, user))
         for store in (self._notifications.add, self._postpone):
             try:
                 await store(user, notification)
@@ -91,7 +94,7 @@ class WaysIn:
                 _log.warn(
                     "cannot tell {user} of {title!r}: {error}",
                     user=user,
-                    title=title,
+                    title=notification.title,
                     error=str(error),
                 )
             else:
@@ -117,7 +120,9 @@ class WaysIn:
     ) -> str:
         """See `AppPasswords.create`."""
         password = await self._app_passwords.create(name, label, password, requester)
-        await self.announce(name, f"New app password “{label}”", "/account#app-passwords")
+        await self.announce(
+            name, tr("New app password “{label}”", label=label), "/account#app-passwords"
+        )
         return password
 
     async def set_recovery_address(self, account: Account, address: str) -> None:
@@ -125,13 +130,15 @@ class WaysIn:
         await self._accounts.set_recovery_address(account.name, address, account.version)
         if address not in ("", account.recovery_address):
             await self.announce(
-                account.name, f"New recovery address {address}", "/account#recovery"
+                account.name,
+                tr("New recovery address {address}", address=address),
+                "/account#recovery",
             )
 
     async def set_up_app(self, session: Session, secret: str, code: str) -> list[str]:
         """See `TwoFactor.set_up_app`."""
         codes = await self._two_factor.set_up_app(session.name, secret, code, session)
-        await self.announce(session.name, "New authenticator app", _FACTORS_PAGE)
+        await self.announce(session.name, tr("New authenticator app"), _FACTORS_PAGE)
         return codes
 
     async def create_passkey(
@@ -142,13 +149,13 @@ class WaysIn:
         codes = await self._passkeys.create(
             name, label, response, origin, session.csrf, requester=session
         )
-        title = f"New passkey “{label}”" if label.strip() else "New passkey"
+        title = tr("New passkey “{label}”", label=label) if label.strip() else tr("New passkey")
         await self.announce(name, title, _FACTORS_PAGE)
         return codes
 
     async def create_recovery_codes(self, session: Session) -> list[str]:
         """See `TwoFactor.create_recovery_codes`."""
         codes = await self._two_factor.create_recovery_codes(session.name, session)
-        text = "Not yours? Open this to replace them, and change your password."
-        await self.announce(session.name, "New recovery codes", _FACTORS_PAGE, text)
+        text = tr("Not yours? Open this to replace them, and change your password.")
+        await self.announce(session.name, tr("New recovery codes"), _FACTORS_PAGE, text)
         return codes

@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from penncloud.platform.config import Http
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.accounts import is_valid_name
 
@@ -67,11 +68,16 @@ class Rules:
         """Return why nobody can log in with these settings, or ""."""
         for rule in self._allowed:
             if not _RULE.fullmatch(rule):
-                return f"oidc_allow: “{rule}” is not a domain, a mail address, group:NAME or *"
+                return tr(
+                    "oidc_allow: “{rule}” is not a domain, a mail address, group:NAME or *",
+                    rule=rule,
+                )
         if "*" in self._allowed and self._issuer in _PUBLIC_ISSUERS:
-            return "oidc_allow: * would let in anybody in the world; name your domain instead"
+            return tr("oidc_allow: * would let in anybody in the world; name your domain instead")
         if bad := [name for name in self.groups if not is_valid_name(name)]:
-            return f"oidc_groups: “{bad[0]}” is not the name of a group; write OURS=THEIRS"
+            return tr(
+                "oidc_groups: “{name}” is not the name of a group; write OURS=THEIRS", name=bad[0]
+            )
         return ""
 
     def is_complete(self, claims: Claims) -> bool:
@@ -106,28 +112,30 @@ class Rules:
         address, groups = _address(claims), self._groups(claims)
         if not _is_verified(claims) and self.admit({**claims, "email_verified": True}):
             if is_microsoft(self._issuer):
-                cause = "The provider has not confirmed this address (xms_edov)."
+                cause = tr("The provider has not confirmed this address (xms_edov).")
                 return cause, "add the optional claims email and xms_edov to the ID token"
             return (
-                "The provider has not confirmed this address (email_verified).",
+                tr("The provider has not confirmed this address (email_verified)."),
                 "verify it there, or use group:NAME in oidc_allow. Authentik confirms addresses only"
                 " with a scope mapping, which is safe if users cannot change theirs",
             )
         if self._is_private_at_google(claims) and self.admit(
             {**claims, "hd": address.rpartition("@")[2]}
         ):
-            return "This is not an account of Google Workspace.", "add the address to oidc_allow"
+            return tr("This is not an account of Google Workspace."), tr(
+                "add the address to oidc_allow"
+            )
         if self.has_address_rule and not address:
             remedy = "give the person an address there, and check that oidc_scopes has email"
-            return "The provider has sent no mail address.", remedy
+            return tr("The provider has sent no mail address."), remedy
         if not self._has_group_rule:
             return "", "add the address or its domain to oidc_allow"
         if groups is None:
             remedy = "let it send only the groups that are assigned to the application"
-            return "The provider has left out your groups, because they are too many.", remedy
+            return tr("The provider has left out your groups, because they are too many."), remedy
         if not groups:
             remedy = "let it send the claim oidc_groups_claim, whose scope must be in oidc_scopes"
-            return "The provider has sent no groups.", remedy
+            return tr("The provider has sent no groups."), remedy
         return "", f"add one of the person's groups to oidc_allow: {sorted(groups)!r:.500}"
 
     def _is_private_at_google(self, claims: Claims) -> bool:

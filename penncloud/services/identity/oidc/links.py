@@ -20,6 +20,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.migrations import Migrations
@@ -117,7 +118,7 @@ class OidcLinks:
         """Raises NoSuchAccount, NoSuchLink."""
         link = public_link(await get_account(self._table, name))
         if link is None:
-            raise NoSuchLink(f"The account {name} is not linked.")
+            raise NoSuchLink(tr("The account {name} is not linked.", name=name))
         return link
 
     async def following(self, last: str, limit: int) -> tuple[list[OidcLink], str]:
@@ -195,8 +196,11 @@ class OidcLinks:
             and await self._accounts.has_valid_reset_token(name)
         ):
             raise LinkRefused(
-                f"There is already an account for {person.address}. Log in with its password to link"
-                " it. If you have none, use the link in the invitation, or ask an administrator."
+                tr(
+                    "There is already an account for {address}. Log in with its password to link it. If "
+                    "you have none, use the link in the invitation, or ask an administrator.",
+                    address=person.address,
+                )
             )
         account = await self._replace_link(name, account, self._new_link(issuer, person, days))
         await self._fill_groups(name, person.groups)
@@ -214,11 +218,13 @@ class OidcLinks:
         if old is not None and old.issuer == issuer and not old.is_replaceable:
             if old.subject not in ("", person.subject):
                 raise LinkRefused(
-                    "Your account is already linked. An administrator can change that."
+                    tr("Your account is already linked. An administrator can change that.")
                 )
             if not old.subject and old.former_subject != person.subject:
                 raise LinkRefused(
-                    "Your account was linked to somebody else. An administrator can change that."
+                    tr(
+                        "Your account was linked to somebody else. An administrator can change that."
+                    )
                 )
         account = await self._link(name, name, self._new_link(issuer, person, days), session)
         await self._fill_groups(name, person.groups)
@@ -231,9 +237,9 @@ class OidcLinks:
         """
         subject = subject.strip()
         if not issuer:
-            raise LinkRefused("There is no provider. Set oidc_issuer in [http].")
+            raise LinkRefused(tr("There is no provider. Set oidc_issuer in [http]."))
         if not (0 < len(subject) <= 255 and subject.isprintable()):
-            raise LinkRefused("A subject has 1 to 255 printable characters.")
+            raise LinkRefused(tr("A subject has 1 to 255 printable characters."))
         await self._link(actor, name, ProviderLink(issuer, subject, ends=self._end(days)))
         return await self.get(name)
 
@@ -244,10 +250,13 @@ class OidcLinks:
         """
         account = await get_account(self._table, name)
         if account.link is None:
-            raise NoSuchLink(f"The account {name} is not linked.")
+            raise NoSuchLink(tr("The account {name} is not linked.", name=name))
         if not account.has_password:
             raise LinkRefused(
-                f"{name} could not log in any more. Set a password first, or disable the account."
+                tr(
+                    "{name} could not log in any more. Set a password first, or disable the account.",
+                    name=name,
+                )
             )
         await self._accounts.set_link(name, None)
         await forget_link(self._table, name)
@@ -259,8 +268,8 @@ class OidcLinks:
     ) -> Account:
         old = await account_for(self._table, name, requester)
         account = await self._replace_link(actor, old, link)
-        title = f"New link to {link.label or link.subject}"
-        text = "Not yours? Change your password here, and end all other ways in."
+        title = tr("New link to {subject}", subject=link.label or link.subject)
+        text = tr("Not yours? Change your password here, and end all other ways in.")
         await self._ways_in.announce(name, title, "/account#oidc", text)
         return account
 
@@ -277,10 +286,14 @@ class OidcLinks:
     @retry_on_conflict
     async def _index(self, name: str, link: ProviderLink) -> None:
         # Version 0.3 would drop the link when it changes the account, and never end its access.
-        await self._migrations.require_upgrade("links to a provider")
+        await self._migrations.require_upgrade(
+            trc("what older servers would ignore", "links to a provider")
+        )
         other, version = await self._find(link.issuer, link.subject)
         if other is not None and other.name != name:
-            raise LinkRefused(f"This account at the provider is already linked to {other.name}.")
+            raise LinkRefused(
+                tr("This account at the provider is already linked to {name}.", name=other.name)
+            )
         key = _hash(link.issuer, link.subject)
         await forget_link(self._table, name, keep=key)
         entries = _USERS[key].put(name), _SUBJECTS[name].put(key)

@@ -30,6 +30,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.config import Http
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.formats import base64url
 from penncloud.services.identity.oidc import errors as oidc_errors
@@ -128,7 +129,7 @@ class Provider:
             if error.remedy:
                 raise
             # The code is invented, for which RFC 6749, 5.2 has this error. Some providers use another.
-            return "" if error.code == "invalid_grant" else str(error)
+            return "" if error.code == "invalid_grant" else message_of(error)
         return ""
 
     async def login_url(self, attempt: Attempt, client: str) -> str:
@@ -172,10 +173,10 @@ class Provider:
         try:
             more = await self._call(metadata.userinfo_endpoint, dict[str, Any], bearer)
         except ProviderError as error:
-            remedy = "let the provider send UserInfo unsigned, or all claims in the ID token"
-            return Login(claims, ProviderError(str(error), remedy))
+            remedy = tr("let the provider send UserInfo unsigned, or all claims in the ID token")
+            return Login(claims, ProviderError(message_of(error), remedy))
         if more.get("sub") != claims["sub"]:  # 5.3.2
-            raise ProviderError("the user information is that of another subject")
+            raise ProviderError(tr("the user information is that of another subject"))
         if claims.get("email", more.get("email")) != more.get("email"):
             more.pop("email_verified", None)
             more.pop("xms_edov", None)
@@ -185,16 +186,21 @@ class Provider:
         now_s = self._environment.reactor.seconds()
         if self._metadata is not None and now_s < self._metadata_expires_s:
             return self._metadata
-        if problem := self.rules.problem() or ("" if self._client_id else "set oidc_client_id"):
+        if problem := self.rules.problem() or ("" if self._client_id else tr("set oidc_client_id")):
             raise ProviderError(problem)
         metadata = await self._call(
             self.issuer + _DISCOVERY_PATH, _Metadata, remedy=oidc_errors.CHECK_ISSUER
         )
         if "{tenantid}" in metadata.issuer:
-            raise ProviderError("oidc_issuer needs the id of your tenant, not that of all tenants")
+            raise ProviderError(
+                tr("oidc_issuer needs the id of your tenant, not that of all tenants")
+            )
         if plain_issuer(metadata.issuer) != self.issuer:  # Discovery 1.0, 4.3
             raise ProviderError(
-                f"the provider calls itself {metadata.issuer[:200]}: use that issuer",
+                tr(
+                    "the provider calls itself {issuer}: use that issuer",
+                    issuer=metadata.issuer[:200],
+                ),
                 oidc_errors.CHECK_PUBLIC_ADDRESS,
             )
         self._check_url(metadata.authorization_endpoint)
@@ -222,17 +228,22 @@ class Provider:
 
     async def _verify_signature(self, metadata: _Metadata, token: str) -> Claims:
         if not token:
-            raise ProviderError("there is no ID token", "allow the scope openid at the provider")
+            raise ProviderError(
+                tr("there is no ID token"), tr("allow the scope openid at the provider")
+            )
         if token.count(".") == 4:  # RFC 7516, 9
-            remedy = "remove the encryption key from the application at the provider"
-            raise ProviderError("the ID token is encrypted", remedy)
+            remedy = tr("remove the encryption key from the application at the provider")
+            raise ProviderError(tr("the ID token is encrypted"), remedy)
         claims = _signed_claims(token, self._keys)
         if claims is None:
             await self._load_keys(metadata)  # The provider may have a new key (10.1.1).
             claims = _signed_claims(token, self._keys)
         if claims is None:
             raise ProviderError(
-                f"the ID token is not signed with a key of {metadata.jwks_uri}",
+                tr(
+                    "the ID token is not signed with a key of {jwks_uri}",
+                    jwks_uri=metadata.jwks_uri,
+                ),
                 oidc_errors.CHOOSE_KEY,
             )
         return claims
@@ -240,7 +251,9 @@ class Provider:
     async def _load_keys(self, metadata: _Metadata) -> None:
         self._keys = (await self._call(metadata.jwks_uri, _KeySet)).keys
         if not self._keys:
-            raise ProviderError(f"{metadata.jwks_uri} has no keys", oidc_errors.CHOOSE_KEY)
+            raise ProviderError(
+                tr("{jwks_uri} has no keys", jwks_uri=metadata.jwks_uri), oidc_errors.CHOOSE_KEY
+            )
 
     def _check_claims(self, metadata: _Metadata, attempt: Attempt, claims: Claims) -> None:
         """Check an ID token (3.1.3.7)."""
@@ -281,7 +294,7 @@ class Provider:
             is_valid = False
         if not (is_valid and url.isascii() and url.isprintable() and " " not in url):
             raise ProviderError(
-                f"“{url[:200]}” is not an address that begins with https://",
+                tr("“{url}” is not an address that begins with https://", url=url[:200]),
                 oidc_errors.CHECK_PUBLIC_ADDRESS,
             )
 
@@ -304,7 +317,9 @@ class Provider:
         try:
             status, body = await calling.addTimeout(TIMEOUT_S, reactor)
         except DeferredTimeout as error:
-            raise ProviderError(f"{url} does not answer", oidc_errors.CHECK_NETWORK) from error
+            raise ProviderError(
+                tr("{url} does not answer", url=url), oidc_errors.CHECK_NETWORK
+            ) from error
         except (ResponseFailed, RequestTransmissionFailed) as error:
             reason = error.reasons[0]
             is_tls = reason.check(SSL.Error, VerificationError)
@@ -319,10 +334,15 @@ class Provider:
         except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
             if not remedy and status not in (400, 429, 500):
                 remedy = oidc_errors.CHECK_PROXY
-            cause = f"{url}: unexpected answer with status {status}: {error}"
+            cause = tr(
+                "{url}: unexpected answer with status {status}: {reason}",
+                url=url,
+                status=status,
+                reason=error,
+            )
             raise ProviderError(cause, remedy) from error
         refused = oidc_errors.refusal(url, refusal.error, refusal.error_description or "", status)
-        raise ProviderError(str(refused), refused.remedy or remedy, refused.code)
+        raise ProviderError(message_of(refused), refused.remedy or remedy, refused.code)
 
 
 async def _fetch(
