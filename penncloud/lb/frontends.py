@@ -12,6 +12,7 @@ from hashlib import sha256
 from typing import Any
 
 from penncloud.lb.rotation import ServerRotation
+from penncloud.platform.i18n import tr
 from penncloud.store.client.directory import NodeInfo
 
 
@@ -24,10 +25,10 @@ class Frontends(ServerRotation):
     def unavailable_reason(self) -> str:
         """Return a sentence that says why there is no frontend for new clients."""
         if not self._nodes:
-            return "No web server has started yet."
+            return tr("No web server has started yet.")
         if not any(node.enabled for node in self._nodes.values()):
-            return "The administrator has disabled all web servers."
-        return "No web server is running at the moment."
+            return tr("The administrator has disabled all web servers.")
+        return tr("No web server is running at the moment.")
 
     def is_running(self, frontend_id: str) -> bool:
         node = self._nodes.get(frontend_id)

@@ -8,6 +8,7 @@ of these names must stay with it.
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
@@ -25,6 +26,8 @@ from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import ClientChannel, ClientRequest, ClientSite
+from penncloud.platform.i18n import Listed, as_sentence, message_of, speaking, tr, translate, trn
+from penncloud.platform.i18n.locales import choose_locale
 from penncloud.rpc.registration import PROBE_AGENT, SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 
@@ -40,7 +43,7 @@ _HOST: Final = re.compile(
 _TARGET: Final = re.compile(rb"[\x21-\x7e]*")
 
 _PAGE: Final = """<!DOCTYPE html>
-<html lang="en">
+<html lang="{language}" dir="{direction}">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -70,10 +73,10 @@ def requested_host(head: Head) -> str:
     if not hosts and head.version != b"HTTP/1.1":
         return ""
     if len(hosts) != 1:
-        raise BadRequest("exactly one Host header is required")
+        raise BadRequest(tr("exactly one Host header is required"))
     match = _HOST.fullmatch(hosts[0].strip(b" \t"))
     if match is None:
-        raise BadRequest("the Host header is not a valid host name")
+        raise BadRequest(tr("the Host header is not a valid host name"))
     return match["name"].decode("ascii").lower()
 
 
@@ -83,12 +86,12 @@ def origin_form(target: bytes) -> bytes:
     Servers also have to accept the absolute form (RFC 9112, 3.2.2). Its authority is ignored.
     """
     if not _TARGET.fullmatch(target):
-        raise BadRequest("the address contains characters that must be percent-encoded")
+        raise BadRequest(tr("the address contains characters that must be percent-encoded"))
     if target.startswith(b"/"):
         return target
     absolute = re.match(rb"https?://[^/?]*/?", target, re.IGNORECASE)
     if absolute is None:
-        raise BadRequest("the address must begin with /")
+        raise BadRequest(tr("the address must begin with /"))
     return b"/" + target[absolute.end() :]
 
 
@@ -163,14 +166,14 @@ class Balancer(Resource):
             target = origin_form(request.uri)
         except BadRequest as error:
             self.count("bad_request")
-            return _page(request, 400, "Bad request", f"{error}.")
+            return _page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
         frontend = self._frontends.next() if self._redirects else None
         if frontend is None:
             is_probe = request.getHeader(b"user-agent") == PROBE_AGENT
             self.count("health" if is_probe else "unavailable")
             request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
             reason = self._frontends.unavailable_reason()
-            return _page(request, 503, "PennCloud is not available", reason, RETRY_AFTER_S)
+            return _page(request, 503, tr("PennCloud is not available"), reason, RETRY_AFTER_S)
         self.count("redirect")
         return _redirect(request, 307, url_at(frontend, host, target))
 
@@ -181,8 +184,8 @@ class Balancer(Resource):
         """Return the page for a request that no frontend has answered."""
         _set_common_headers(request)
         request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
-        text = "The web server did not respond. It may or may not have completed your request."
-        page = _page(request, status, "PennCloud is not available", text)
+        text = tr("The web server did not respond. It may or may not have completed your request.")
+        page = _page(request, status, tr("PennCloud is not available"), text)
         request.setHeader(b"content-length", b"%d" % len(page))
         return page
 
@@ -202,7 +205,7 @@ class _HttpsRedirect(Resource):
         try:
             host, target = requested_host(request.head), origin_form(request.uri)
         except BadRequest as error:
-            return _page(request, 400, "Bad request", f"{error}.")
+            return _page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
         balancer = self._balancer()
         if host in self._names:
             balancer = msgspec.structs.replace(balancer, host=self._names[host])
@@ -263,16 +266,29 @@ def _page(
 ) -> bytes:
     """Return an error as a page that reloads after `refresh_s`, or in the form of the JSON API."""
     request.setResponseCode(status)
-    text = text[0].upper() + text[1:]
     if request.uri.startswith(b"/api/"):
         request.setHeader(b"content-type", b"application/json")
         code = "invalid_request" if status == 400 else "unavailable"
-        return msgspec.json.encode({"error": {"code": code, "message": text}})
+        return msgspec.json.encode({"error": {"code": code, "message": str(text)}})
     request.setHeader(b"content-type", b"text/html; charset=utf-8")
     request.setHeader(
         b"content-security-policy", b"default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
     )
     refresh = f'<meta http-equiv="refresh" content="{refresh_s}">\n' if refresh_s else ""
     if refresh_s:
-        text += f" This page reloads every {refresh_s} seconds."
-    return _PAGE.format(title=title, text=text, refresh=refresh).encode()
+        reloads = trn(
+            "This page reloads every {count} second.",
+            "This page reloads every {count} seconds.",
+            refresh_s,
+        )
+        text = Listed.of((text, reloads), " ")
+    locale = choose_locale((request.getHeader(b"accept-language") or b"").decode("latin-1"))
+    with speaking(locale):
+        title, text = (html.escape(translate(each), quote=False) for each in (title, text))
+    return _PAGE.format(
+        title=title,
+        text=text,
+        refresh=refresh,
+        language=locale.language,
+        direction=locale.direction,
+    ).encode()

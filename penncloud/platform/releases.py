@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr, trn
 from penncloud.platform.resources import version
 
 # As in CHANGELOG.md. Servers up to 0.4 report only their version.
@@ -43,9 +44,17 @@ class Release(msgspec.Struct, frozen=True):
         if days is None:
             return self.name
         if days == 0:
-            return f"{self.name}, released today"
-        age = f"{days * 12 // 365} months" if days > 60 else f"{days} day{'s' * (days > 1)}"
-        return f"{self.name}, {age} old"
+            return tr("{version}, released today", version=self.name)
+        if days > 60:
+            return trn(
+                "{version}, {count} month old",
+                "{version}, {count} months old",
+                days * 12 // 365,
+                version=self.name,
+            )
+        return trn(
+            "{version}, {count} day old", "{version}, {count} days old", days, version=self.name
+        )
 
 
 def date_of(number: str) -> float:

@@ -7,10 +7,14 @@ import unicodedata
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr, translate, trc
 
 GB: Final = 10**9
 _MAX_BYTES: Final = 10**18
 _NO_LIMIT: Final = frozenset({"none", "unlimited", "no limit", "infinite", "∞"})
+_NONE: Final = trc("typed as a quota", "none")
+_UNLIMITED: Final = trc("typed as a quota", "unlimited")
+_DEFAULT: Final = trc("typed as a quota", "default")
 _PREFIXES: Final = ("kilo kibi", "mega mebi", "giga gibi", "tera tebi", "peta pebi")
 _SIZE: Final = re.compile(r"\+?([\d.,][\d.,_' ]*+(?:e[+-]?\d+)?) ?([a-z]*)")
 # Whole numbers with separators between thousands, and a fraction after another separator.
@@ -40,10 +44,10 @@ def parse_size(text: str, unit_bytes: int = 1) -> float:
     shown = text.strip()[:50]
     found = _SIZE.fullmatch(_plain(text))
     if found is None:
-        raise BadSize(f"“{shown}” is not a size such as 2.5 GB or 500 MB")
+        raise BadSize(tr("“{text}” is not a size such as 2.5 GB or 500 MB", text=shown))
     number, unit = found[1].strip(), found[2]
     if unit and unit not in _UNITS:
-        raise BadSize(f"“{shown}” has an unknown unit: use kB, MB, GB or TB")
+        raise BadSize(tr("“{text}” has an unknown unit: use kB, MB, GB or TB", text=shown))
     factor = _UNITS[unit] if unit else unit_bytes
     if grouped := _GROUPED.fullmatch(number):
         whole, separator, fraction = grouped.groups()
@@ -55,26 +59,41 @@ def parse_size(text: str, unit_bytes: int = 1) -> float:
             decimal = whole.replace(",", ".").rstrip("0").rstrip(".")
             if decimal == whole.replace(",", "."):
                 decimal += "0"
-            raise BadSize(f"does “{shown}” mean {digits} or {decimal}? Write one of these numbers")
+            raise BadSize(
+                tr(
+                    "does “{text}” mean {digits} or {decimal}? Write one of these numbers",
+                    text=shown,
+                    digits=digits,
+                    decimal=decimal,
+                )
+            )
     try:
         size_bytes = float(number.replace(",", ".")) * factor
     except ValueError:
-        raise BadSize(f"“{shown}” is not a size such as 2.5 GB or 500 MB") from None
+        raise BadSize(tr("“{text}” is not a size such as 2.5 GB or 500 MB", text=shown)) from None
     if size_bytes > _MAX_BYTES:
-        raise BadSize(f"“{shown}” is too large")
+        raise BadSize(tr("“{text}” is too large", text=shown))
     return size_bytes
 
 
 def parse_quota(text: str) -> int | None:
-    """Return the bytes for a size (GB without a unit), "none" (0) or "default" (None). Raises BadSize."""
-    if _plain(text) == "default":
+    """Return the bytes for a size (GB without a unit), "none" (0) or "default" (None). Raises BadSize.
+
+    The words can also be in the reader's language.
+    """
+    if _plain(text) in ("default", _plain(translate(_DEFAULT))):
         return None
-    if _plain(text) in _NO_LIMIT:
+    if _plain(text) in _NO_LIMIT | {_plain(translate(each)) for each in (_NONE, _UNLIMITED)}:
         return 0
     if not _SIZE.fullmatch(_plain(text)) or not (size_bytes := parse_size(text, GB)):
         raise BadSize(
-            f"“{text[:50]}” is not a number of GB above 0 (such as 2.5), a size (such as 500 MB), “none” or"
-            " “default”"
+            tr(
+                "“{text}” is not a number of GB above 0 (such as 2.5), a size (such as 500 MB), “{none}” or"
+                " “{default}”",
+                text=text[:50],
+                none=_NONE,
+                default=_DEFAULT,
+            )
         )
     return max(1, round(size_bytes))
 
@@ -84,6 +103,18 @@ def quota_text(quota: int | None) -> str:
     if not quota:
         return "default" if quota is None else "none"
     return f"{quota / GB:.15g}"
+
+
+def quota_message(quota: int | None) -> str:
+    """Like `quota_text`, for the field of a form."""
+    if not quota:
+        return _DEFAULT if quota is None else _NONE
+    text = quota_text(quota)
+    whole, _, fraction = text.partition(".")
+    # Three decimals after a comma could be thousands.
+    if fraction.isdecimal() and "," in str(Number(0.5, 1)):
+        return f"{whole},{fraction}{'0' * (len(fraction) == 3)}"
+    return text
 
 
 def size_text(size_bytes: int) -> str:
@@ -106,4 +137,4 @@ def _plain(text: str) -> str:
         for each in text[:100]
         if unicodedata.category(each) != "Cf"
     )
-    return " ".join(normal.replace("\u2019", "'").lower().split()).strip("\"'“”„\u2018")
+    return " ".join(normal.replace("\u2019", "'").lower().split()).strip("\"'“”„\u2018«»「」 ")

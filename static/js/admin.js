@@ -1,6 +1,7 @@
 // Updates the parts of the page that are marked `data-live` every two seconds while the page is visible.
 
 import { request } from "./http.js";
+import { tr } from "./i18n.js";
 
 const INTERVAL_MS = 2000;
 const TIMEOUT_MS = 10000;
@@ -15,11 +16,11 @@ async function update() {
     }
   } catch (error) {
     const freshness = document.getElementById("freshness");
-    freshness.textContent = `${error.message} Showing the last known states.`;
+    freshness.textContent = `${error.message} ${tr("Showing the last known states.")}`;
     freshness.className = "problem";
     const summary = document.querySelector("#summary .state");
     if (summary) {
-      summary.textContent = "The cloud does not answer this page.";
+      summary.textContent = tr("The cloud does not answer this page.");
       summary.className = "state bad";
     }
   }

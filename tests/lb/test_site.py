@@ -106,6 +106,13 @@ class SiteTests(SynchronousTestCase):
         self.assertIn(f'<meta http-equiv="refresh" content="{RETRY_AFTER_S}">', page)
         self.assertIn("No web server has started yet", page)
 
+    def test_waiting_page_has_the_language_of_the_browser(self) -> None:
+        request = b"GET %b HTTP/1.1\r\nHost: localhost\r\nAccept-Language: en-XB\r\n\r\n"
+        page = self.ask(request % b"/").body.decode()
+        for text in ('lang="en-XB" dir="rtl"', "<h1>⟦", "⟦No web server", "⟦This page reloads"):
+            self.assertIn(text, page)
+        self.assertNotIn("⟦", self.ask(request % b"/api/v1/users").body.decode())
+
     def test_api_gets_its_own_form_of_errors(self) -> None:
         answer = self.get(b"/api/v1/users")
         self.assertEqual((answer.code, answer.headers["content-type"]), (503, "application/json"))

@@ -239,7 +239,7 @@ def _run_dns(arguments: argparse.Namespace) -> int:
         optional += await checker.check_mta_sts(cluster, web_url(arguments))
         optional += await checker.check_app_hosts(web_url(arguments))
         checks += (OptionalCheck(*astuple(each)) for each in optional)
-        advice = await checker.advice()
+        advice = [str(each) for each in await checker.advice()]
         if arguments.json:
             print(format_json(records=checks, advice=advice))
         else:

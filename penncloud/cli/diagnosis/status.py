@@ -71,7 +71,11 @@ def as_document(
     survives = survival(view)
     return {
         "balanced": view.balanced,
-        "survives": {"level": survives.level, "text": survives.sentence, "needed": survives.needed},
+        "survives": {
+            "level": survives.level,
+            "text": str(survives.sentence),
+            "needed": survives.needed,
+        },
         "machines": [
             {
                 "name": machine.name,

@@ -13,6 +13,7 @@ from penncloud.platform.sizes import parse_quota, size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
 from penncloud.services.identity.meeting_address import parse_meeting_service
+from penncloud.services.identity.profiles import check_language
 
 
 def add_to(commands: Any) -> None:
@@ -42,6 +43,10 @@ def add_to(commands: Any) -> None:
         metavar="URL",
         help='the service at which chat and events open rooms for calls, such as a Jitsi server, or "none"',
     )
+    parser.add_argument(
+        "--language",
+        help='the language of mail to outsiders and to users who have none yet, such as de, or "default"',
+    )
     _configuration.add_options(parser)
     add_json_option(parser)
     add_cluster_options(parser)
@@ -55,6 +60,9 @@ def _run(arguments: argparse.Namespace) -> int:
         changes["default_quota_bytes"] = parse_quota(arguments.default_quota)
     if arguments.meeting_service is not None:
         changes["meeting_service"] = parse_meeting_service(arguments.meeting_service)
+    if arguments.language is not None:
+        is_default = arguments.language.strip().lower() in ("default", "none")
+        changes["language"] = None if is_default else check_language(arguments.language)
 
     keys = _configuration.read_changes(arguments)
 
@@ -71,6 +79,8 @@ def _run(arguments: argparse.Namespace) -> int:
             print(f"default quota: {'as quota_gb in [cluster]' if quota is None else size}")
             if settings.meeting_service or "meeting_service" in changes:
                 print(f"meeting service: {settings.meeting_service or 'none'}")
+            if settings.language or "language" in changes:
+                print(f"language: {settings.language or 'default'}")
             for line in _configuration.lines(report):
                 print(line)
         return FAILED if keys.values and report is not None and report.errors else DONE

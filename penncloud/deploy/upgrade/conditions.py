@@ -40,14 +40,14 @@ def obstacle(view: ClusterView, machine: str) -> str:
     others = [each for each in by_machine(view.nodes) if each.name != machine]
     survives = survival(view)
     if others and survives.level == "copying":
-        return survives.sentence
+        return str(survives.sentence)
     if not _is_needed(view, machine):
         return ""
     if down := [each.name for each in others if each.state != "live"]:
         return f"Servers on {', '.join(down)} are down."
     if len(others) < 2:
         return ""
-    return survives.sentence if view.coordinators else "No other machine serves pages."
+    return str(survives.sentence) if view.coordinators else "No other machine serves pages."
 
 
 def expected_pause(view: ClusterView, machine: str) -> str:

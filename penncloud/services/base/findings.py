@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 import msgspec
 
-from penncloud.platform.i18n import Wording, wording_of
+from penncloud.platform.i18n import Message, Wording, wording_of
 
 Level = Literal["ok", "warn", "bad"]
 LEVELS: Final[tuple[Level, ...]] = ("bad", "warn", "ok")
@@ -37,7 +37,11 @@ class Finding(msgspec.Struct, frozen=True):
 
     def message(self, name: Literal["subject", "text", "advice"]) -> str:
         """Return a text as it was given, so that it can be translated."""
-        return self.wordings[name].message() if name in self.wordings else str(getattr(self, name))
+        text: str = getattr(self, name)
+        if name in self.wordings:
+            text = Message(text)
+            text.wording = self.wordings[name]
+        return text
 
     @property
     def id(self) -> str:

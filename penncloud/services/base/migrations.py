@@ -22,6 +22,7 @@ from msgspec.structs import astuple
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.registration import DATA_ROLES
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.store.client.directory import NodeInfo, ServerDirectory
@@ -126,9 +127,12 @@ class Migrations:
             return
         if older := self.older_servers((await self._directory.view()).nodes):
             raise UpgradePending(
-                f"Servers of an older release would ignore {what}:"
-                f" {', '.join(node.id for node in older)}. Upgrade and start them, or remove those that"
-                " are gone with “penncloud node remove ID”."
+                tr(
+                    "Servers of an older release would ignore {what}: {servers}. Upgrade and start them, "
+                    "or remove those that are gone with “penncloud node remove ID”.",
+                    what=what,
+                    servers=", ".join(node.id for node in older),
+                )
             )
 
     async def version(self, deadline_s: float | None = None) -> DataVersion:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 
+from penncloud.platform.i18n import trc
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
@@ -92,7 +93,10 @@ class CalendarsFeature(Feature):
         return exported_files(self.calendars, owner)
 
     def inheritance(self) -> Inheritance:
-        return Inheritance(given=(self.name,), deleted=("private events",))
+        return Inheritance(
+            given=(trc("data of a deleted account", "calendars"),),
+            deleted=(trc("data of a deleted account", "private events"),),
+        )
 
     async def hand_over(self, owner: str, heir: str) -> None:
         await hand_over(self._common, self.calendars, owner, heir)

@@ -20,6 +20,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.records import INTEGER, RowKind
 from penncloud.store.client.directory import (
@@ -38,7 +39,7 @@ ACTIONS: Final[tuple[Action, ...]] = ("start", "stop", "restart", "enable", "dis
 _TIMEOUT_S: Final = 2.0
 _READ_TIMEOUT_S: Final = 0.5
 _ROLES: Final = ("lb", "http", "smtp", "imap", "coordinator", "storage", "agent")
-_ENTRANCES: Final = {"lb": "load balancer", "http": "frontend"}
+_ENTRANCES: Final = ("lb", "http")
 _MAX_LISTED_TABLETS: Final = 8
 _MAX_STOPPED: Final = 100
 
@@ -149,7 +150,7 @@ def describe_effect(
     """
     servers = {server.id: server for server in list_servers(view, stale)}
     if node_id not in servers:
-        raise NoSuchNode(f"There is no server {node_id}.")
+        raise NoSuchNode(tr("There is no server {server}.", server=node_id))
     server = servers[node_id]
     if action not in server.actions:
         raise NotApplicable(_why_not_applicable(server, action, stale))
@@ -163,30 +164,49 @@ def describe_effect(
     ]
     match action:
         case "start":
-            return Effect([f"{node_id} starts and resumes its work."], False)
+            return Effect([tr("{server} starts and resumes its work.", server=node_id)], False)
         case "enable":
-            return Effect([f"The load balancer sends new users to {node_id} again."], False)
+            return Effect(
+                [tr("The load balancer sends new users to {server} again.", server=node_id)], False
+            )
         case "disable":
-            lines = [f"{node_id} gets no new users. Its current users can continue to use it."]
+            lines: list[str] = [
+                tr(
+                    "{server} gets no new users. Its current users can continue to use it.",
+                    server=node_id,
+                )
+            ]
             if others:
-                lines.append(f"New users are sent to {_join(others)}.")
+                lines.append(tr("New users are sent to {servers}.", servers=_join(others)))
             else:
-                lines.append("No other frontend is live and enabled, so new users cannot log in.")
+                lines.append(
+                    tr("No other frontend is live and enabled, so new users cannot log in.")
+                )
             return Effect(lines, not others)
         case "restart" if server.workers:
             count = len({worker.number for worker in server.workers})
-            workers = (
-                "worker is replaced" if count == 1 else f"{count} workers are replaced one by one"
+            text = (
+                tr("Its worker is replaced.")
+                if count == 1
+                else trn(
+                    "Its {count} worker is replaced one by one.",
+                    "Its {count} workers are replaced one by one.",
+                    count,
+                )
             )
-            return Effect([f"Its {workers}. No user is disconnected."], False)
+            return Effect([Listed.of((text, tr("No user is disconnected.")), " ")], False)
     lines = _effect_of_stop(view, server, others)
     warning = last_server_warning(view, node_id) if action == "stop" else ""
     if node_id == own_id and not warning:
-        lines.append("This page is served by it. Open PennCloud again through the load balancer.")
+        lines.append(
+            tr("This page is served by it. Open PennCloud again through the load balancer.")
+        )
     if action == "restart":
-        lines.append("It starts again immediately, which takes a few seconds.")
+        lines.append(tr("It starts again immediately, which takes a few seconds."))
     else:
-        lines.append(f"No data is lost. {node_id} stays stopped until you start it.")
+        lines.append(
+            tr("No data is lost. {server} stays stopped until you start it.", server=node_id)
+        )
     return Effect(lines, True, warning)
 
 
@@ -198,23 +218,74 @@ def last_server_warning(view: ClusterView, node_id: str) -> str:
     others = [x for x in view.nodes if x.role == node.role and x.state == "live" and x != node]
     if any(each.enabled for each in others):
         return ""
-    return (
-        f"{node_id} is the last {'enabled' if others else 'running'} {_ENTRANCES[node.role]}."
-        " Without it, nobody can open PennCloud at its address, not even the admin console."
-        f" To start it again, run “penncloud node start {node_id}” on a machine of the cloud."
+    if node.role == "lb":
+        last = tr("{server} is the last running load balancer.", server=node_id)
+    elif others:
+        last = tr("{server} is the last enabled frontend.", server=node_id)
+    else:
+        last = tr("{server} is the last running frontend.", server=node_id)
+    effect = tr(
+        "Without it, nobody can open PennCloud at its address, not even the admin console. To"
+        " start it again, run “penncloud node start {server}” on a machine of the cloud.",
+        server=node_id,
     )
+    return Listed.of((last, effect), " ")
 
 
 def _why_not_applicable(server: Server, action: Action, stale: bool) -> str:
     if server.role == "agent":
-        return f"{server.id} manages the other servers of its host and cannot be changed here."
+        return tr(
+            "{server} manages the other servers of its host and cannot be changed here.",
+            server=server.id,
+        )
     if action in ("enable", "disable"):
         if stale:
-            return "No coordinator answers, so frontends cannot be enabled or disabled now."
+            return tr("No coordinator answers, so frontends cannot be enabled or disabled now.")
         if server.role != "http":
-            return f"{server.id} is not a frontend. Only frontends can be enabled and disabled."
-        return f"{server.id} is already {'enabled' if server.enabled else 'disabled'}."
-    return f"{server.id} is {'already' if action == 'start' else 'not'} running."
+            return tr(
+                "{server} is not a frontend. Only frontends can be enabled and disabled.",
+                server=server.id,
+            )
+        return (
+            tr("{server} is already enabled.", server=server.id)
+            if server.enabled
+            else tr("{server} is already disabled.", server=server.id)
+        )
+    return (
+        tr("{server} is already running.", server=server.id)
+        if action == "start"
+        else tr("{server} is not running.", server=server.id)
+    )
+
+
+def _failure_text(server: str, action: Action, error: Exception) -> str:
+    return {
+        "start": tr(
+            "The server {server} could not be reached to start it: {reason}",
+            server=server,
+            reason=error,
+        ),
+        "stop": tr(
+            "The server {server} could not be reached to stop it: {reason}",
+            server=server,
+            reason=error,
+        ),
+        "restart": tr(
+            "The server {server} could not be reached to restart it: {reason}",
+            server=server,
+            reason=error,
+        ),
+        "enable": tr(
+            "The server {server} could not be reached to enable it: {reason}",
+            server=server,
+            reason=error,
+        ),
+        "disable": tr(
+            "The server {server} could not be reached to disable it: {reason}",
+            server=server,
+            reason=error,
+        ),
+    }[action]
 
 
 def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> list[str]:
@@ -222,20 +293,24 @@ def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> lis
         return _effect_on_tablets(view, server)
     if server.role == "http" and others:
         return [
-            f"Its users are moved to {_join(others)}.",
-            "Their current uploads and downloads are interrupted.",
+            tr("Its users are moved to {servers}.", servers=_join(others)),
+            tr("Their current uploads and downloads are interrupted."),
         ]
     if others:
-        return [f"Its work is done by {_join(others)}."]
+        return [tr("Its work is done by {servers}.", servers=_join(others))]
     effects = {
-        "http": "No other frontend is live and enabled, so nobody can use PennCloud in a browser.",
-        "smtp": "No mail is received from or sent to other domains.",
-        "imap": "Mail programs cannot connect.",
-        "lb": "PennCloud cannot be reached at the address of the load balancer.",
-        "coordinator": "Server states are not updated, and storage servers that start get no tablets."
-        " Running servers are not affected.",
+        "http": tr(
+            "No other frontend is live and enabled, so nobody can use PennCloud in a browser."
+        ),
+        "smtp": tr("No mail is received from or sent to other domains."),
+        "imap": tr("Mail programs cannot connect."),
+        "lb": tr("PennCloud cannot be reached at the address of the load balancer."),
+        "coordinator": tr(
+            "Server states are not updated, and storage servers that start get no tablets. "
+            "Running servers are not affected."
+        ),
     }
-    return [effects.get(server.role, "No other server does its work.")]
+    return [effects.get(server.role, tr("No other server does its work."))]
 
 
 def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
@@ -243,26 +318,40 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
     tablets = [tablet for tablet in view.tablets if server.id in tablet.members]
     lost = [tablet for tablet in tablets if live.isdisjoint(tablet.members)]
     remaining = [tablet for tablet in tablets if tablet not in lost]
-    lines = []
+    lines: list[str] = []
     if lost:
-        subject = "1 tablet becomes" if len(lost) == 1 else f"{len(lost)} tablets become"
         lines.append(
-            f"{subject} unavailable: {_list_tablets(lost)}. Their data cannot be read or written."
+            trn(
+                "{count} tablet becomes unavailable: {tablets}. Their data cannot be read or written.",
+                "{count} tablets become unavailable: {tablets}. Their data cannot be read or written.",
+                len(lost),
+                tablets=_list_tablets(lost),
+            )
         )
     if remaining:
-        subject = "1 tablet loses" if len(remaining) == 1 else f"{len(remaining)} tablets lose"
-        lines.append(f"{subject} one replica: {_list_tablets(remaining)}.")
-    return lines or ["It stores no tablets."]
+        lines.append(
+            trn(
+                "{count} tablet loses one replica: {tablets}.",
+                "{count} tablets lose one replica: {tablets}.",
+                len(remaining),
+                tablets=_list_tablets(remaining),
+            )
+        )
+    return lines or [tr("It stores no tablets.")]
 
 
 def _list_tablets(tablets: list[TabletInfo]) -> str:
     texts = [
-        f"tablet {tablet.id} (row hashes {hash_range(tablet.lo, tablet.hi)})"
+        tr(
+            "tablet {number} (row hashes {range})",
+            number=tablet.id,
+            range=hash_range(tablet.lo, tablet.hi),
+        )
         for tablet in tablets[:_MAX_LISTED_TABLETS]
     ]
     if len(tablets) > len(texts):
-        texts.append(f"and {len(tablets) - len(texts)} more")
-    return ", ".join(texts)
+        texts.append(trn("and {count} more", "and {count} more", len(tablets) - len(texts)))
+    return Listed.of(texts, ", ")
 
 
 def hash_range(lo: int, hi: int) -> str:
@@ -271,7 +360,7 @@ def hash_range(lo: int, hi: int) -> str:
 
 
 def _join(server_ids: list[str]) -> str:
-    return " and ".join(server_ids)
+    return Listed.of(server_ids)
 
 
 class StoppedServers:
@@ -361,9 +450,7 @@ class Administration:
         except NotApplicable:
             raise
         except PennCloudError as error:
-            raise ActionFailed(
-                f"The server {node_id} could not be reached to {action} it: {error}"
-            ) from error
+            raise ActionFailed(_failure_text(node_id, action, error)) from error
         return True
 
     def _leave(self, actor: str, action: Action) -> None:
@@ -384,7 +471,9 @@ class Administration:
         """
         await self.describe_effect(node_id, action)
         if node_id in self._busy:
-            raise NotApplicable(f"Another action on {node_id} is still in progress.")
+            raise NotApplicable(
+                tr("Another action on {server} is still in progress.", server=node_id)
+            )
         self._busy.add(node_id)
         try:
             async with audited_action(self.audit, actor, action, node_id):

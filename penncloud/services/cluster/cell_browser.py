@@ -17,6 +17,7 @@ from attrs import frozen
 from twisted.internet.interfaces import IReactorTime
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats import base64url
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, row_hash
 from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW, Cell, Table, Unavailable
@@ -92,7 +93,7 @@ class Cursor:
             return cls()
         parts = text.split(".")
         if len(parts) != 3 or not re.fullmatch("[0-9]{1,10}", parts[0]):
-            raise BadAddress("This link is damaged. Please start again at the first page.")
+            raise BadAddress(tr("This link is damaged. Please start again at the first page."))
         return cls(int(parts[0]), decode_name(parts[1]), decode_name(parts[2]))
 
 
@@ -101,9 +102,9 @@ def decode_name(text: str) -> bytes:
     try:
         name = base64url.decode(text)
     except ValueError as error:
-        raise BadAddress("There is no cell at this address.") from error
+        raise BadAddress(tr("There is no cell at this address.")) from error
     if len(name) > max(MAX_ROW_BYTES, MAX_COL_BYTES):
-        raise BadAddress("Names of rows and columns have at most 1024 bytes.")
+        raise BadAddress(tr("Names of rows and columns have at most 1024 bytes."))
     return name
 
 
@@ -114,9 +115,11 @@ def parse_prefix(text: str) -> bytes:
     try:
         prefix = unquote(escaped)
     except InvalidField as error:
-        raise BadAddress(f"“{text}” is not a valid prefix: {error}.") from error
+        raise BadAddress(
+            tr("“{text}” is not a valid prefix: {reason}.", text=text, reason=error)
+        ) from error
     if len(prefix) > MAX_ROW_BYTES:
-        raise BadAddress("Names of rows have at most 1024 bytes.")
+        raise BadAddress(tr("Names of rows have at most 1024 bytes."))
     return prefix
 
 
@@ -203,7 +206,14 @@ class CellBrowser:
             try:
                 found = await self._scan(tablet, position)
             except Unavailable as error:
-                unreachable.append(f"tablet {tablet.id} ({server or 'no primary'}): {error}")
+                unreachable.append(
+                    tr(
+                        "tablet {number} ({server}): {reason}",
+                        number=tablet.id,
+                        server=server or tr("no primary"),
+                        reason=error,
+                    )
+                )
                 position = _next_tablet(tablet)
                 continue
             # The scan begins with the cell at the cursor, which the previous page has shown.
@@ -227,7 +237,7 @@ class CellBrowser:
 
     async def _scan(self, tablet: Tablet, position: Cursor) -> Cells:
         if not tablet.primary:
-            raise Unavailable("its server is dead or stopped")
+            raise Unavailable(tr("its server is dead or stopped"))
         return await self._raw.scan_tablet(
             tablet.id, position.row, position.col, _SCAN_CELLS, _SHOWN_BYTES, deadline_s=_SCAN_S
         )

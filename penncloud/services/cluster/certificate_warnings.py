@@ -20,6 +20,8 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, speaking, tr, translate
+from penncloud.platform.i18n.locales import choose_locale
 from penncloud.services.base.records import json_of
 from penncloud.services.cluster.certificate_schedule import is_due, read_schedule, renewal_time
 from penncloud.services.cluster.certificates import (
@@ -29,9 +31,9 @@ from penncloud.services.cluster.certificates import (
     read_certificate,
     read_renewal_state,
 )
-from penncloud.services.formats.times import local_text
+from penncloud.services.formats.times import local_message
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.people import People
+from penncloud.services.identity.people import People, Person
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.store.table import Conflict, Table
 
@@ -39,19 +41,6 @@ from penncloud.store.table import Conflict, Table
 _REMINDER_DAYS: Final = (14, 7, 3, 1, 0)
 # Time after which another attempt is made to send an incomplete mailing.
 _SENDING_S: Final = 600.0
-
-_WARNING: Final = """PennCloud could not get a new certificate for {names}.
-
-{consequence}
-
-Cause: {error}
-
-What to do: {remedy}.
-{explanation}
-The next attempt is made at {next_at}. You will get a message when an attempt succeeds. \
-The command "penncloud doctor" shows the present state.
-"""
-_CONSEQUENCE: Final = "browsers and mail programs show warnings or refuse to connect."
 
 
 class _Mailing(msgspec.Struct, frozen=True):
@@ -132,11 +121,11 @@ class CertificateWarnings:
         version = await save(mailing, version)
         addresses = await self._addresses()
         is_complete = bool(addresses)
-        for address, zone in addresses:
+        for address, person in addresses:
             if address in mailing.sent_to:
                 continue
             try:
-                await self._notices.send(address, *write(zone=zone))
+                await self._notices.send(address, *_written_for(person, write))
             except PennCloudError as error:
                 self._log.warn("no mail to {address}: {error}", address=address, error=str(error))
                 if error.retryable:
@@ -147,17 +136,29 @@ class CertificateWarnings:
         if is_complete:
             await save(replace(mailing, retry_at=None), version)
 
-    async def _addresses(self) -> list[tuple[str, tzinfo]]:
-        """Return all addresses of the administrators and their zones. Apps may refuse our certificate."""
+    async def _addresses(self) -> list[tuple[str, Person | None]]:
+        """Return all addresses of the administrators with their owners. Apps may refuse our certificate."""
         administrators = await self._accounts.administrators()
         people = await self._people.get_many(each.name for each in administrators)
-        found = [(f"{x.name}@{self._cluster.domain}", people[x.name].zone) for x in administrators]
-        found += [(each.recovery_address, people[each.name].zone) for each in administrators]
-        found += [(each.strip(), UTC) for each in self._cluster.acme_email.split(",")]
-        unique: dict[str, tuple[str, tzinfo]] = {}
-        for address, zone in found:
-            unique.setdefault(address.lower(), (address, zone))
+        found: list[tuple[str, Person | None]] = [
+            (f"{x.name}@{self._cluster.domain}", people[x.name]) for x in administrators
+        ]
+        found += [(each.recovery_address, people[each.name]) for each in administrators]
+        found += [(each.strip(), None) for each in self._cluster.acme_email.split(",")]
+        unique: dict[str, tuple[str, Person | None]] = {}
+        for address, person in found:
+            unique.setdefault(address.lower(), (address, person))
         return [each for key, each in unique.items() if key]
+
+
+def _written_for(person: Person | None, write: Callable[..., tuple[str, str]]) -> tuple[str, str]:
+    """Return subject and text. The sender cannot tell the language of a recovery address."""
+    subject, text = write(zone=person.zone if person else UTC)
+    text = Listed.of((text, "\n"), "")
+    if person is None or not (person.language or person.browser_languages):
+        return subject, text
+    with speaking(choose_locale(person.browser_languages, person.language, person.region)):
+        return translate(subject), translate(text)
 
 
 def _warning(
@@ -172,33 +173,64 @@ def _warning(
     """Return the subject and the text of a warning."""
     name = cluster.acme_names[0]
     if certificate is None:
-        subject = f"There is no certificate for {name} yet"
-        consequence = f"Until there is one, {_CONSEQUENCE}"
+        subject = tr("There is no certificate for {name} yet", name=name)
+        consequence = tr(
+            "Until there is one, browsers and mail programs show warnings or refuse to connect."
+        )
     elif now >= certificate.expires_at:
-        subject = f"The certificate for {name} has expired"
-        end = local_text(certificate.expires_at, zone)
-        consequence = f"The present one expired at {end}. Now {_CONSEQUENCE}"
+        subject = tr("The certificate for {name} has expired", name=name)
+        end = local_message(certificate.expires_at, zone)
+        consequence = tr(
+            "The present one expired at {end}. Now browsers and mail programs show warnings or "
+            "refuse to connect.",
+            end=end,
+        )
     else:
-        end = local_text(certificate.expires_at, zone)
-        subject = f"The certificate for {name} cannot be renewed and expires at {end}"
-        consequence = f"The present one expires at {end}. After that, {_CONSEQUENCE}"
-    explanation = (
-        "\nThe authority may revoke the present certificate earlier."
-        f" It explains the time for the renewal at {explanation_url}\n"
+        end = local_message(certificate.expires_at, zone)
+        subject = tr(
+            "The certificate for {name} cannot be renewed and expires at {end}", name=name, end=end
+        )
+        consequence = tr(
+            "The present one expires at {end}. After that, browsers and mail programs show "
+            "warnings or refuse to connect.",
+            end=end,
+        )
+    time = local_message(max(state.next_at, now), zone)
+    paragraphs = [
+        tr(
+            "PennCloud could not get a new certificate for {names}.",
+            names=", ".join(cluster.acme_names),
+        ),
+        consequence,
+        tr("Cause: {reason}", reason=state.error),
+        tr("What to do: {remedy}.", remedy=state.remedy),
+    ]
+    if explanation_url:
+        paragraphs.append(
+            tr(
+                "The authority may revoke the present certificate earlier. It explains the time for "
+                "the renewal at {explanation_url}",
+                explanation_url=explanation_url,
+            )
+        )
+    paragraphs.append(
+        tr(
+            "The next attempt is made at {time}. You will get a message when an attempt succeeds."
+            ' The command "penncloud doctor" shows the present state.',
+            time=time,
+        )
     )
-    return subject, _WARNING.format(
-        names=", ".join(cluster.acme_names),
-        consequence=consequence,
-        error=state.error,
-        remedy=state.remedy,
-        explanation=explanation if explanation_url else "",
-        next_at=local_text(max(state.next_at, now), zone),
-    )
+    return subject, Listed.of(paragraphs, "\n\n")
 
 
 def _all_clear(certificate: PublicCertificate, zone: tzinfo) -> tuple[str, str]:
+    name, end = certificate.names[0], local_message(certificate.expires_at, zone)
     return (
-        f"There is a new certificate for {certificate.names[0]}",
-        f"PennCloud has got a new certificate for {', '.join(certificate.names)}."
-        f" It is valid until {local_text(certificate.expires_at, zone)}. You do not have to do anything.\n",
+        tr("There is a new certificate for {name}", name=name),
+        tr(
+            "PennCloud has got a new certificate for {names}. It is valid until {end}. You do not"
+            " have to do anything.",
+            names=", ".join(certificate.names),
+            end=end,
+        ),
     )

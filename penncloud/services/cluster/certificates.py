@@ -19,6 +19,7 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster, Imap, Lb, Smtp
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.listening import PausedPorts
 from penncloud.platform.tls import ReplaceableCertificate, ServerCertificate
 from penncloud.services.base.records import TEXT, RowKind, json_of
@@ -34,26 +35,28 @@ _MIN_UPDATE_INTERVAL_S: Final = 0.1
 MAX_STARTUP_WAIT_S: Final = 15.0
 
 # What administrators can do, by the type of the error (RFC 8555, 6.7).
-_DEFAULT_REMEDY: Final = (
-    "check that the DNS records (A and AAAA) of all names lead to the load balancer, and that its"
-    " ports 80 and 443 can be reached from the internet"
+_DEFAULT_REMEDY: Final = tr(
+    "check that the DNS records (A and AAAA) of all names lead to the load balancer, and "
+    "that its ports 80 and 443 can be reached from the internet"
 )
-_DNS_REMEDY: Final = (
-    "see `penncloud dns status`, and check that the internet asks this provider for the domain; or let"
-    " port 80 be reached from the internet"
+_DNS_REMEDY: Final = tr(
+    "see `penncloud dns status`, and check that the internet asks this provider for the "
+    "domain; or let port 80 be reached from the internet"
 )
 _REMEDIES: Final = {
-    "dns": "correct the DNS records of the name, or remove it from acme_names in [cluster]",
-    "caa": "allow the certificate authority in the CAA record of the domain",
-    "rateLimited": "wait until the limit of the certificate authority ends",
-    "rejectedIdentifier": "correct the name in acme_names in [cluster]",
-    "invalidContact": "correct acme_email in [cluster]",
-    "unsupportedContact": "correct acme_email in [cluster]",
-    "externalAccountRequired": "set acme_url in [cluster] to an authority that needs no account",
-    "userActionRequired": "follow the instructions of the certificate authority",
-    "serverInternal": "wait until the certificate authority works again",
+    "dns": tr("correct the DNS records of the name, or remove it from acme_names in [cluster]"),
+    "caa": tr("allow the certificate authority in the CAA record of the domain"),
+    "rateLimited": tr("wait until the limit of the certificate authority ends"),
+    "rejectedIdentifier": tr("correct the name in acme_names in [cluster]"),
+    "invalidContact": tr("correct acme_email in [cluster]"),
+    "unsupportedContact": tr("correct acme_email in [cluster]"),
+    "externalAccountRequired": tr(
+        "set acme_url in [cluster] to an authority that needs no account"
+    ),
+    "userActionRequired": tr("follow the instructions of the certificate authority"),
+    "serverInternal": tr("wait until the certificate authority works again"),
     # Our own type: there was no valid response.
-    "unavailable": "check acme_url in [cluster], and that the frontends can connect to it",
+    "unavailable": tr("check acme_url in [cluster], and that the frontends can connect to it"),
 }
 
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
 from penncloud.store.client.directory import ServerDirectory
@@ -43,8 +44,11 @@ class ConfigurationReport(msgspec.Struct, frozen=True):
             Finding(
                 "warn",
                 machine,
-                f"does not have the configuration of the cloud: {error}",
-                "remove the cause and restart the machine, or change the key with `penncloud settings`",
+                tr("does not have the configuration of the cloud: {reason}", reason=error),
+                tr(
+                    "remove the cause and restart the machine, or change the key with `penncloud "
+                    "settings`"
+                ),
                 key="configuration",
                 url="/admin/settings",
             )

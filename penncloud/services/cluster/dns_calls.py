@@ -8,6 +8,7 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcError
 from penncloud.services.cluster.agent_calls import call_agent, live_agents
 from penncloud.services.cluster.dns_report import DnsReport, Provider
@@ -89,7 +90,7 @@ async def call_dns(
     environment: Environment, directory: ServerDirectory, call: DnsCall
 ) -> DnsAnswer:
     """Ask the first agent that knows the call. Raises DnsCallFailed, Unavailable."""
-    reason = "this needs an upgraded machine that `penncloud setup`, `up` or `join` has made"
+    reason = tr("this needs an upgraded machine that `penncloud setup`, `up` or `join` has made")
     for agent in live_agents(await directory.view()):
         try:
             return await call_agent(environment, agent, call, DnsAnswer, CALL_TIMEOUT_S)
@@ -99,7 +100,13 @@ async def call_dns(
             elif error.code != "BAD_MESSAGE":
                 raise DnsCallFailed(error.text) from error
         except Disconnected:
-            reason = f"the agent {agent.id} does not answer"
+            reason = tr("the agent {server} does not answer", server=agent.id)
         except RpcError as error:
-            raise DnsCallFailed(f"the agent {agent.id} has not confirmed this: {error}") from error
+            raise DnsCallFailed(
+                tr(
+                    "the agent {server} has not confirmed this: {reason}",
+                    server=agent.id,
+                    reason=error,
+                )
+            ) from error
     raise DnsCallFailed(reason)

@@ -8,6 +8,7 @@ from typing import Final, Literal
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
 from penncloud.store.coordinator.records import PUBLIC, RecordReader, read_record
@@ -38,26 +39,26 @@ class ProviderKind:
 
 PROVIDERS: Final = {
     "rfc2136": ProviderKind(
-        "a name server with dynamic updates",
-        "a TSIG key as tsig-keygen writes it",
-        "HOST:PORT of the primary name server",
+        tr("a name server with dynamic updates"),
+        tr("a TSIG key as tsig-keygen writes it"),
+        tr("HOST:PORT of the primary name server"),
         needs_server=True,
         check_every_s=30.0,
     ),
     "powerdns": ProviderKind(
-        "PowerDNS", "the API key", "URL of the API", needs_server=True, check_every_s=60.0
+        "PowerDNS", tr("the API key"), tr("URL of the API"), needs_server=True, check_every_s=60.0
     ),
     "route53": ProviderKind(
         "Amazon Route 53",
-        "the lines aws_access_key_id=ID and aws_secret_access_key=SECRET",
-        "URL of another endpoint than Amazon's",
+        tr("the lines aws_access_key_id=ID and aws_secret_access_key=SECRET"),
+        tr("URL of another endpoint than Amazon's"),
     ),
     "cloudflare": ProviderKind(
-        "Cloudflare", "an API token that can read zones and edit DNS", min_ttl_s=60
+        "Cloudflare", tr("an API token that can read zones and edit DNS"), min_ttl_s=60
     ),
-    "google": ProviderKind("Google Cloud DNS", "the JSON key of a service account"),
-    "hetzner": ProviderKind("Hetzner", "an API token of the project", min_ttl_s=60),
-    "gandi": ProviderKind("Gandi", "a personal access token", min_ttl_s=300),
+    "google": ProviderKind("Google Cloud DNS", tr("the JSON key of a service account")),
+    "hetzner": ProviderKind("Hetzner", tr("an API token of the project"), min_ttl_s=60),
+    "gandi": ProviderKind("Gandi", tr("a personal access token"), min_ttl_s=300),
 }
 
 
@@ -150,27 +151,53 @@ class DnsReport(msgspec.Struct, frozen=True):
         return bool(self.error) or any(each.state == "failed" for each in self.entries)
 
     def findings(self) -> list[Finding]:
-        status = "see `penncloud dns status`"
-        problems = []
+        status = tr("see `penncloud dns status`")
+        problems: list[tuple[str, str, str]] = []
         if self.error:
-            advice = "the cloud tries again; if the key has changed, repeat `penncloud dns connect`"
-            problems.append((f"the records cannot be kept: {self.error}", advice, "provider"))
+            advice = tr(
+                "the cloud tries again; if the key has changed, repeat `penncloud dns connect`"
+            )
+            problems.append(
+                (tr("the records cannot be kept: {reason}", reason=self.error), advice, "provider")
+            )
         if failed := [each for each in self.entries if each.state == "failed"]:
-            text = f"cannot change {', '.join(each.id for each in failed)}: {failed[0].reason}"
-            problems.append((text, f"check the rights of the key, and {status}", "refused"))
+            text = tr(
+                "cannot change {records}: {reason}",
+                records=", ".join(each.id for each in failed),
+                reason=failed[0].reason,
+            )
+            problems.append(
+                (text, tr("check the rights of the key, and see `penncloud dns status`"), "refused")
+            )
         # Many domains need policies of their own. The checks of mail say whether these work.
         entries = [each for each in self.entries if not each.id.startswith(("SPF:", "DMARC:"))]
         if foreign := [each.id for each in entries if each.needs_consent]:
-            text = f"the cloud leaves records of others alone: {', '.join(foreign)}"
-            problems.append((text, f"{status}; `penncloud dns replace` gives consent", "foreign"))
+            text = tr(
+                "the cloud leaves records of others alone: {records}", records=", ".join(foreign)
+            )
+            problems.append(
+                (
+                    text,
+                    tr("see `penncloud dns status`; `penncloud dns replace` gives consent"),
+                    "foreign",
+                )
+            )
         for name, machine in self.machines.items():
             if machine.problem and not machine.is_planned:
-                where = "is still in DNS" if machine.is_published else "is out of DNS"
-                problems.append((f"{name} {where}: {machine.problem}", status, name))
+                text = (
+                    tr("{name} is still in DNS: {problem}", name=name, problem=machine.problem)
+                    if machine.is_published
+                    else tr("{name} is out of DNS: {problem}", name=name, problem=machine.problem)
+                )
+                problems.append((text, status, name))
         if self.notes:
             problems.append(("; ".join(self.notes), status, "notes"))
         return [Finding("warn", SUBJECT, *each, url="/admin/dns") for each in problems] or [
-            Finding("ok", SUBJECT, f"the cloud keeps its records with {self.provider}")
+            Finding(
+                "ok",
+                SUBJECT,
+                tr("the cloud keeps its records with {provider}", provider=self.provider),
+            )
         ]
 
 

@@ -9,6 +9,7 @@ from typing import Final, Protocol
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
 from penncloud.store.coordinator.machines import by_machine, machine_of
@@ -119,7 +120,12 @@ class Placement:
 
     @property
     def _whereabouts(self) -> str:
-        return f"{self.setting} is on {' and '.join(self.holders) or 'no machine'}"
+        address, machines = self.setting, Listed.of(self.holders)
+        return (
+            tr("{address} is on {machines}", address=address, machines=machines)
+            if self.holders
+            else tr("{address} is on no machine", address=address)
+        )
 
     def describe(self, machine: str) -> str:
         state, problem = self._state(machine)
@@ -144,7 +150,7 @@ class Placement:
         return {"address": str(self.setting), "holder": self.holder, "machines": machines}
 
     def findings(self) -> list[Finding]:
-        subject, show = "floating address", "see `penncloud address show`"
+        subject, show = tr("floating address"), tr("see `penncloud address show`")
         if len(self.holders) == 1:
             found = [Finding("ok", subject, self._whereabouts)]
         else:
@@ -155,8 +161,10 @@ class Placement:
             if problem and not is_passing:
                 is_probed = report and problem == report.problem
                 text, _, advice = (problem, "", "") if is_probed else problem.partition("; ")
-                start = f"{name} cannot take it" if state == "unable" else name
-                found.append(Finding("warn", subject, f"{start}: {text}", advice or show, name))
+                start = tr("{name} cannot take it", name=name) if state == "unable" else name
+                found.append(
+                    Finding("warn", subject, Listed.of((start, text), ": "), advice or show, name)
+                )
         return found
 
 

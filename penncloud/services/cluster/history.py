@@ -24,6 +24,7 @@ from typing import Final, Literal
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import trn
 from penncloud.services.base.records import TEXT, Column, RowKind, digits, json_of
 from penncloud.services.cluster import activity
 from penncloud.services.cluster.activity import Disk, Samples
@@ -63,10 +64,10 @@ class Range:
 RANGES: Final[Mapping[str, Range]] = {
     each.name: each
     for each in (
-        Range("3h", "3 hours", 300, 36),
-        Range("24h", "24 hours", 1200, 72),
-        Range("7d", "7 days", 3 * _HOUR_S, 56),
-        Range("30d", "30 days", 8 * _HOUR_S, 3 * KEPT_DAYS),
+        Range("3h", trn("{count} hour", "{count} hours", 3), 300, 36),
+        Range("24h", trn("{count} hour", "{count} hours", 24), 1200, 72),
+        Range("7d", trn("{count} day", "{count} days", 7), 3 * _HOUR_S, 56),
+        Range("30d", trn("{count} day", "{count} days", 30), 8 * _HOUR_S, 3 * KEPT_DAYS),
     )
 }
 DEFAULT_RANGE: Final = "30d"

@@ -12,6 +12,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.identity.passwords import check_password
@@ -90,7 +91,9 @@ class MachineInvitations:
     async def revoke(self, by: str, invitation_id: str) -> None:
         invitation_id = invitation_id.strip().lower()
         if all(one.id != invitation_id for one in (await self.list()).invitations):
-            raise NoSuchInvitation(f"there is no invitation {invitation_id}")
+            raise NoSuchInvitation(
+                tr("there is no invitation {invitation_id}", invitation_id=invitation_id)
+            )
         await self._call(RevokeInvitation(invitation_id), Done)
         await self._record(by, "revoke machine invitation", invitation_id)
 
@@ -128,7 +131,7 @@ class MachineInvitations:
             return await self._directory.call(call, answer)
         except CallFailed as error:
             if error.code == "BAD_MESSAGE" and "Invalid value" in error.text:
-                text = "a coordinator runs an earlier version: upgrade all coordinators first"
+                text = tr("a coordinator runs an earlier version: upgrade all coordinators first")
                 raise NotInvited(text) from error
             raise NotInvited(error.text) from error
 

@@ -9,8 +9,9 @@ from itertools import islice
 from typing import Final
 from urllib.parse import quote
 
+from penncloud.platform.i18n import tr, trc
 from penncloud.platform.long_work import Pace
-from penncloud.services.base.declarations import ExportedFile, Feature
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage, Read
@@ -41,7 +42,7 @@ from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summa
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.cooperation import BirthdayCalendar
 
-CONTACT: Final = ResultKind("contact", "Contacts", "account", page="/contacts")
+CONTACT: Final = ResultKind("contact", tr("Contacts"), "account", page="/contacts")
 _KEPT_BYTES: Final = 4 * 1024 * 1024
 
 
@@ -96,6 +97,9 @@ class ContactsFeature(Feature):
                     name = f"{stem} {book.collection.id}"
                 taken.add(name.casefold())
                 yield ExportedFile(f"{name}.vcf", as_vcards(book))
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance(given=(trc("data of a deleted account", "contacts"),))
 
     async def hand_over(self, owner: str, heir: str) -> None:
         for book in await self.books.own(owner):

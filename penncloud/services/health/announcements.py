@@ -11,6 +11,7 @@ from attrs import frozen
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, speaking, tr, translate, trn
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.notifications import Current, Notification, Settings, Source
 from penncloud.services.common import Common
@@ -51,12 +52,16 @@ class HealthNotifications(Source):
 
 async def announce(common: Common, news: Announcement) -> bool:
     """Tell all administrators, also at their recovery addresses. Return False if it has to be repeated."""
-    domain, notices = common.cluster.domain, common.feature(MailFeature).notices
+    domain = common.cluster.domain
     administrators = await common.accounts.administrators()
-    text = "; ".join(f"{each.subject}: {each.text}" for each in news.begun or news.ended)
+    text = Listed.of(map(_line, news.begun or news.ended), "; ")
     title = _title(news.begun, news.ended)
     notification = Notification(
-        f"{_SOURCE}/{news.id}", _SOURCE, title, text if news.begun else f"It was: {text}", _PAGE
+        f"{_SOURCE}/{news.id}",
+        _SOURCE,
+        title,
+        text if news.begun else tr("It was: {text}", text=text),
+        _PAGE,
     )
     steps: list[tuple[str, Callable[[], Awaitable[None]]]] = [
         (x.name, partial(common.notifications.add, x.name, notification)) for x in administrators
@@ -67,14 +72,19 @@ async def announce(common: Common, news: Announcement) -> bool:
         for findings in (news.begun, news.ended)
     )
     if begun or ended:
-        subject = f"[{domain}] {_title(begun, ended)}"
+        subject = Listed.of((f"[{domain}]", _title(begun, ended)), " ")
         body = _body(begun, ended, common.http.lb_url.rstrip("/") + _PAGE)
-        addresses = {f"{each.name}@{domain}" for each in administrators}
-        addresses |= {each.recovery_address.lower() for each in administrators} - {""}
-        steps += [
-            (each, partial(notices.send, each, subject, body, f"{_SOURCE}/{news.id}/{each}"))
-            for each in sorted(addresses)
-        ]
+        users = {x.recovery_address.lower(): x.name for x in administrators if x.recovery_address}
+        users |= {f"{each.name}@{domain}": each.name for each in administrators}
+
+        async def send(address: str) -> None:
+            with speaking(await common.locales.of(users[address])):
+                texts = translate(subject), translate(body) + "\n"
+            await common.feature(MailFeature).notices.send(
+                address, *texts, f"{_SOURCE}/{news.id}/{address}"
+            )
+
+        steps += [(each, partial(send, each)) for each in sorted(users)]
     is_done = True
     for recipient, step in steps:
         try:
@@ -86,28 +96,56 @@ async def announce(common: Common, news: Announcement) -> bool:
 
 
 def _title(begun: Sequence[Finding], ended: Sequence[Finding]) -> str:
-    label = "Problem" if any(each.level == "bad" for each in begun) else "Warning"
-    parts = [f"{word}: {_subjects(x)}" for word, x in ((label, begun), ("Resolved", ended)) if x]
-    return ". ".join(parts)
+    parts: list[str] = []
+    if begun:
+        subjects, is_bad = _subjects(begun), any(each.level == "bad" for each in begun)
+        parts.append(
+            tr("Problem: {subjects}", subjects=subjects)
+            if is_bad
+            else tr("Warning: {subjects}", subjects=subjects)
+        )
+    if ended:
+        parts.append(tr("Resolved: {subjects}", subjects=_subjects(ended)))
+    return Listed.of(parts, ". ")
+
+
+def _line(finding: Finding) -> str:
+    return Listed.of((finding.message("subject"), finding.message("text")), ": ")
+
+
+def _item(text: str, advice: str = "") -> str:
+    item = Listed.of(("*", text), " ")
+    return Listed.of((item, tr("What to do: {advice}", advice=advice)), "\n  ") if advice else item
 
 
 def _subjects(findings: Sequence[Finding]) -> str:
-    subjects = list(dict.fromkeys(each.subject for each in findings))
+    subjects = list(dict.fromkeys(each.message("subject") for each in findings))
     more = len(subjects) - _MAX_SUBJECTS
-    return ", ".join(subjects[:_MAX_SUBJECTS]) + (f" and {more} more" if more > 0 else "")
+    names = Listed.of(subjects[:_MAX_SUBJECTS], ", ")
+    return (
+        trn("{names} and {count} more", "{names} and {count} more", more, names=names)
+        if more > 0
+        else names
+    )
 
 
 def _body(begun: Sequence[Finding], ended: Sequence[Finding], url: str) -> str:
-    parts = []
+    parts: list[str] = []
     if begun:
-        parts.append("PennCloud has found this:")
-        parts += [
-            f"* {x.subject}: {x.text}" + (f"\n  What to do: {x.advice}" if x.advice else "")
-            for x in begun
-        ]
-        parts.append("You get no reminder, but a message when it is over.")
+        parts.append(tr("PennCloud has found this:"))
+        parts += [_item(_line(x), x.message("advice")) for x in begun]
+        parts.append(tr("You get no reminder, but a message when it is over."))
     if ended:
-        parts.append("This is over:")
-        parts += [f"* {each.subject} (it was: {each.text})" for each in ended]
-    parts.append(f'{url} and the command "penncloud doctor" show the present state.')
-    return "\n\n".join(parts) + "\n"
+        parts.append(tr("This is over:"))
+        parts += [
+            _item(
+                tr(
+                    "{subject} (it was: {text})",
+                    subject=each.message("subject"),
+                    text=each.message("text"),
+                )
+            )
+            for each in ended
+        ]
+    parts.append(tr('{url} and the command "penncloud doctor" show the present state.', url=url))
+    return Listed.of(parts, "\n\n")

@@ -22,6 +22,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http, Smtp, parse_address
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, message_of, tr, trc
 from penncloud.platform.releases import Release
 from penncloud.platform.resources import version
 from penncloud.services.base.concurrency import both, gather
@@ -115,21 +116,21 @@ class Checks:
         self._reports = Latest(clock, self._read_reports)
         self._networks = Latest(clock, self._read_networks)
         self.all: Sequence[Check] = (
-            Check(SERVERS, "servers and copies", self._check_servers),
-            Check("machines", "machines", self._check_machines),
-            Check("reports", "clocks and versions", self._check_reports, _REPORTS_KEPT_S),
-            Check("hosts", "disks and certificates", self._check_hosts, _REPORTS_KEPT_S),
-            Check("features", "backups and settings", self._check_features),
-            Check("certificate", "the public certificate", self._check_certificate, 5, _HOUR_S),
-            Check("data", "the version of the data", self._check_data, 0, _HOUR_S),
-            Check("password", "the default password", self._check_password, 0, _HOUR_S),
-            Check(JOBS, "jobs", self._check_jobs, 5, 2 * _HOUR_S),
-            Check("queue", "the mail queue", self._check_queue, 5, _HOUR_S),
-            Check("trust", "incoming mail", self._check_trust, _REPORTS_KEPT_S),
-            Check(DNS, "DNS records", self._check_dns, 60, _HOUR_S),
-            Check("network", "addresses and port 25", self._check_networks, 5, 6 * _HOUR_S),
+            Check(SERVERS, tr("servers and copies"), self._check_servers),
+            Check("machines", cluster_findings.MACHINES, self._check_machines),
+            Check("reports", tr("clocks and versions"), self._check_reports, _REPORTS_KEPT_S),
+            Check("hosts", tr("disks and certificates"), self._check_hosts, _REPORTS_KEPT_S),
+            Check("features", tr("backups and settings"), self._check_features),
+            Check("certificate", tr("the public certificate"), self._check_certificate, 5, _HOUR_S),
+            Check("data", tr("the version of the data"), self._check_data, 0, _HOUR_S),
+            Check("password", tr("the default password"), self._check_password, 0, _HOUR_S),
+            Check(JOBS, trc("what is checked", "jobs"), self._check_jobs, 5, 2 * _HOUR_S),
+            Check("queue", tr("the mail queue"), self._check_queue, 5, _HOUR_S),
+            Check("trust", tr("incoming mail"), self._check_trust, _REPORTS_KEPT_S),
+            Check(DNS, tr("DNS records"), self._check_dns, 60, _HOUR_S),
+            Check("network", tr("addresses and port 25"), self._check_networks, 5, 6 * _HOUR_S),
             Check("rspamd", "rspamd", self._check_rspamd, 30, _HOUR_S / 2),
-            Check("oidc", "the provider of logins", self._check_provider, 300, 6 * _HOUR_S),
+            Check("oidc", tr("the provider of logins"), self._check_provider, 300, 6 * _HOUR_S),
         )
         self._latest = {each.name: Latest(clock, partial(_logged, each)) for each in self.all}
 
@@ -193,22 +194,38 @@ class Checks:
         for _, error in failed:
             if isinstance(error, DataTooNew):
                 text, _, advice = str(error).partition("; ")
-                found["data"] = Finding("bad", "data", text, advice, "too-new")
+                found["data"] = Finding(
+                    "bad", trc("what is checked", "data"), text, advice, "too-new"
+                )
             elif isinstance(error, _NoView) and cluster.store.url:
-                advice = "check that PostgreSQL is running"
-                found["view"] = Finding("bad", "database", str(error), advice)
+                advice = tr("check that PostgreSQL is running")
+                found["view"] = Finding(
+                    "bad", trc("what is checked", "database"), str(error), advice
+                )
             elif isinstance(error, _NoView):
                 addresses = ", ".join(cluster.coordinators)
-                advice = f"check that a majority is running and reachable: {addresses}"
+                advice = tr(
+                    "check that a majority is running and reachable: {addresses}",
+                    addresses=addresses,
+                )
                 if cluster.machine and len(cluster.coordinators) > 1:
-                    advice += "; if other machines are lost for good, run `penncloud node take-over MACHINE`"
-                found["view"] = Finding("bad", "coordinators", str(error), advice, "unreachable")
+                    advice = tr(
+                        "{advice}; if other machines are lost for good, run `penncloud node take-over "
+                        "MACHINE`",
+                        advice=advice,
+                    )
+                found["view"] = Finding(
+                    "bad", trc("what is checked", "coordinators"), str(error), advice, "unreachable"
+                )
         if others:
             error = others[0][1]
-            reason = str(error) if isinstance(error, PennCloudError) else type(error).__name__
-            text = f"not possible for {', '.join(check.label for check, _ in others)}: {reason}"
-            advice = "solve the other problems first, and see the logs of the servers"
-            found["others"] = Finding("warn", "checks", text, advice)
+            reason = (
+                message_of(error) if isinstance(error, PennCloudError) else type(error).__name__
+            )
+            checks = Listed.of((check.label for check, _ in others), ", ")
+            text = tr("not possible for {checks}: {reason}", checks=checks, reason=reason)
+            advice = tr("solve the other problems first, and see the logs of the servers")
+            found["others"] = Finding("warn", trc("what is checked", "checks"), text, advice)
         return list(found.values())
 
     # -- the checks ------------------------------------------------------------------------------------
@@ -239,7 +256,10 @@ class Checks:
         found: dict[str, Finding | None] = {}
         for machine in by_machine(nodes):
             own = [reports[node.id] for node in machine.nodes if node.id in reports]
-            disk, certificates = f"disk of {machine.name}", f"certificates of {machine.name}"
+            disk, certificates = (
+                tr("disk of {name}", name=machine.name),
+                tr("certificates of {name}", name=machine.name),
+            )
             found[disk] = server_findings.check_disks(disk, own, history)
             found[certificates] = server_findings.check_certificates(certificates, own, self._now())
         return Result(
@@ -320,10 +340,11 @@ class Checks:
         try:
             found = await checking.addTimeout(_DNS_TIMEOUT_S, self._clock)
         except DeferredTimeout:
-            text = "the DNS records cannot be checked in time"
-            advice = "check the name servers, or `resolver` in [smtp]"
+            text = tr("the DNS records cannot be checked in time")
+            advice = tr("check the name servers, or `resolver` in [smtp]")
             return Result(
-                [*findings, Finding("warn", "mail", text, advice, "dns")], cluster.domains
+                [*findings, Finding("warn", trc("what is checked", "mail"), text, advice, "dns")],
+                cluster.domains,
             )
         return Result([*findings, *(each for records in found for each in records)])
 
@@ -373,5 +394,5 @@ async def _logged(check: Check) -> Result:
     except (PennCloudError, CancelledError, DeferredTimeout):
         raise
     except Exception:
-        _log.failure("cannot check {label}", label=check.label)
+        _log.failure("cannot check {label}", label=str(check.label))
         raise

@@ -7,11 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import Listed, Number, tr, trc, trn
 from penncloud.services.base.findings import Finding, Level
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
 
-MACHINES: Final = "machines"
+MACHINES: Final = trc("what is checked", "machines")
 COPYING: Final = "copying"
 DOWN: Final = "down"
 # The ids of the warnings that last until missing copies are restored.
@@ -43,15 +44,15 @@ def check_survival(view: ClusterView) -> list[Finding]:
     if lost_machines(view.nodes):
         return []  # The finding about that machine says it.
     if result.level == "copying":
-        advice = "wait, and keep all machines running; `penncloud status` shows the progress"
+        advice = tr("wait, and keep all machines running; `penncloud status` shows the progress")
         return [Finding("warn", MACHINES, result.sentence, advice, COPYING, _TABLETS_PAGE)]
     running = sum(each.state != "dead" for each in machines)
     if running < len(machines):
-        advice = "start the machines that are down, or replace them"
+        advice = tr("start the machines that are down, or replace them")
     elif running < 3:
-        advice = "add machines with `penncloud node invite`, or accept this and keep backups"
+        advice = tr("add machines with `penncloud node invite`, or accept this and keep backups")
     else:
-        advice = "run a server of each role on three machines"
+        advice = tr("run a server of each role on three machines")
     # Who accepts one machine has not accepted that two of three are down.
     key = f"{running}-of-{len(machines)}"
     return [Finding("warn", MACHINES, result.sentence, advice, key)]
@@ -81,7 +82,7 @@ def _growth_advice(view: ClusterView) -> str:
     names = {node.machine for node in view.nodes}
     if len(names) != 2 or "" in names:
         return ""
-    return "add a third machine with `penncloud node invite`, or accept this"
+    return tr("add a third machine with `penncloud node invite`, or accept this")
 
 
 def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
@@ -91,36 +92,51 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
     if not leaders:
         yield Finding(
             "bad",
-            "coordinators",
-            "no leader",
-            f"start more coordinators: {count // 2 + 1} of {count} have to be running",
+            trc("what is checked", "coordinators"),
+            tr("no leader"),
+            tr(
+                "start more coordinators: {majority} of {total} have to be running",
+                majority=count // 2 + 1,
+                total=count,
+            ),
             DOWN,
             _SERVERS_PAGE,
         )
     elif dead:
-        advice = f"run `penncloud node start {min(dead)}`"
+        advice = tr("run `penncloud node start {server}`", server=min(dead))
         level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
         yield Finding(
-            level, "coordinators", f"{', '.join(sorted(dead))} down", advice, DOWN, _SERVERS_PAGE
+            level,
+            trc("what is checked", "coordinators"),
+            tr("{servers} down", servers=", ".join(sorted(dead))),
+            advice,
+            DOWN,
+            _SERVERS_PAGE,
         )
     elif count < minimum:
         yield Finding(
             "warn",
-            "coordinators",
-            "1: no failover if it fails" if count == 1 else f"{count}: too few for a failover",
-            _growth_advice(view) or "run three coordinators on three hosts",
+            trc("what is checked", "coordinators"),
+            tr("1: no failover if it fails")
+            if count == 1
+            else tr("{count}: too few for a failover", count=count),
+            _growth_advice(view) or tr("run three coordinators on three hosts"),
             "few",
         )
     else:
-        yield Finding("ok", "coordinators", f"{count}, leader {leaders[0]}")
+        yield Finding(
+            "ok",
+            trc("what is checked", "coordinators"),
+            tr("{count}, leader {leader}", count=count, leader=leaders[0]),
+        )
 
 
 def _check_nodes(view: ClusterView) -> Iterable[Finding]:
     nodes = view.nodes
     missing = [node for node in nodes if node.state in ("dead", "suspected")]
     if len(missing) == len(nodes):
-        advice = "run `penncloud up`, or with systemd `systemctl start penncloud.target`"
-        yield Finding("bad", "servers", "none is running", advice)
+        advice = tr("run `penncloud up`, or with systemd `systemctl start penncloud.target`")
+        yield Finding("bad", trc("what is checked", "servers"), tr("none is running"), advice)
         return
     available = {node.role for node in nodes if node not in missing}
 
@@ -132,22 +148,48 @@ def _check_nodes(view: ClusterView) -> Iterable[Finding]:
         is_bad = any(x.role == "coordinator" or level_of(x) == "bad" for x in machine.nodes)
         level: Level = "bad" if is_bad else "warn"
         since_s = min(node.seen_s for node in machine.nodes)
-        text = f"down for {_duration(since_s)}, with {', '.join(node.id for node in machine.nodes)}"
+        servers = ", ".join(node.id for node in machine.nodes)
+        text = tr(
+            "down for {duration}, with {servers}", duration=_duration(since_s), servers=servers
+        )
         if view.coordinators:
             rest = replace(view, nodes=[node for node in nodes if node.state != "dead"])
-            text += f". {survival(rest).sentence.removesuffix('.')}"
-        advice = (
-            f"check the power and the network of {machine.host}, and start its service or `penncloud up`"
-            f" there; replace it if it is broken, and run `penncloud node remove {machine.name}`"
+            text = Listed.of((text, survival(rest).sentence), ". ")
+        advice = tr(
+            "check the power and the network of {host}, and start its service or `penncloud up` "
+            "there; replace it if it is broken, and run `penncloud node remove {name}`",
+            host=machine.host,
+            name=machine.name,
         )
-        yield Finding(level, machine.name, text, advice, DOWN, _SERVERS_PAGE)
+        yield Finding(
+            level,
+            machine.name,
+            str(text).removesuffix("."),
+            advice,
+            DOWN,
+            _SERVERS_PAGE,
+            {"text": text.wording},
+        )
     for node in missing:
         if not any(node in machine.nodes for machine in lost):
-            text = f"{node.state} for {_duration(node.seen_s)}"
-            advice = f"run `penncloud node start {node.id}`, or check its log on {node.host}"
+            duration = _duration(node.seen_s)
+            text = (
+                tr("dead for {duration}", duration=duration)
+                if node.state == "dead"
+                else tr("suspected for {duration}", duration=duration)
+            )
+            advice = tr(
+                "run `penncloud node start {server}`, or check its log on {host}",
+                server=node.id,
+                host=node.host,
+            )
             yield Finding(level_of(node), node.id, text, advice, DOWN, _SERVERS_PAGE)
     if not missing:
-        yield Finding("ok", "servers", f"all {len(nodes)} running")
+        yield Finding(
+            "ok",
+            trc("what is checked", "servers"),
+            trn("all {count} running", "all {count} running", len(nodes)),
+        )
 
 
 def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Finding]:
@@ -155,47 +197,91 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
     for tablet in view.tablets:
         by_state.setdefault(tablet.state, []).append(tablet.id)
     advice = {
-        "unavailable": "start the storage servers that have them (see `penncloud status`)",
-        "damaged": "see the server's log; restore a backup if there is no intact copy",
-        "degraded": "start the missing storage servers or add one; copies are then restored",
+        "unavailable": tr("start the storage servers that have them (see `penncloud status`)"),
+        "damaged": tr("see the server's log; restore a backup if there is no intact copy"),
+        "degraded": tr("start the missing storage servers or add one; copies are then restored"),
     }
     for state, text in advice.items():
         if ids := by_state.get(state):
             level: Level = "warn" if state == "degraded" else "bad"
             yield Finding(
-                level, "tablets", f"{len(ids)} {state}: {_join(ids)}", text, state, _TABLETS_PAGE
+                level,
+                trc("what is checked", "tablets"),
+                _tablets_text(state, ids),
+                text,
+                state,
+                _TABLETS_PAGE,
             )
     few = [tablet.id for tablet in view.tablets if len(tablet.members) < replication_factor]
     if few:
-        subject = "1 tablet has" if len(few) == 1 else f"{len(few)} tablets have"
         yield Finding(
             "warn",
-            "copies",
-            f"{subject} fewer than {replication_factor} copies: {_join(few)}",
+            trc("what is checked", "copies"),
+            trn(
+                "{count} tablet has fewer than {copies} copies: {tablets}",
+                "{count} tablets have fewer than {copies} copies: {tablets}",
+                len(few),
+                copies=replication_factor,
+                tablets=_join(few),
+            ),
             _growth_advice(view)
-            or f"run at least {replication_factor} storage servers on separate hosts",
+            or tr(
+                "run at least {copies} storage servers on separate hosts", copies=replication_factor
+            ),
             url=_TABLETS_PAGE,
         )
     late = [tablet.id for tablet in view.tablets if max(tablet.lag.values(), default=0) > _LAG_WARN]
     if late:
         yield Finding(
             "warn",
-            "lag",
-            f"copies of tablets {_join(late)} are more than {_LAG_WARN:,} writes behind",
-            "check the disks and the network of the storage servers (see `penncloud status`)",
+            trc("what is checked", "lag"),
+            tr(
+                "copies of tablets {tablets} are more than {limit} writes behind",
+                tablets=_join(late),
+                limit=Number(_LAG_WARN, has_commas=True),
+            ),
+            tr("check the disks and the network of the storage servers (see `penncloud status`)"),
             url=_TABLETS_PAGE,
         )
     if not view.tablets:
-        yield Finding("bad", "tablets", "none", "start the storage servers")
+        yield Finding(
+            "bad",
+            trc("what is checked", "tablets"),
+            trc("no tablets", "none"),
+            tr("start the storage servers"),
+        )
     elif set(by_state) == {"ok"}:
-        yield Finding("ok", "tablets", f"all {len(view.tablets)} available")
+        yield Finding(
+            "ok",
+            trc("what is checked", "tablets"),
+            trn("all {count} available", "all {count} available", len(view.tablets)),
+        )
+
+
+def _tablets_text(state: str, ids: Sequence[int]) -> str:
+    count, tablets = len(ids), _join(ids)
+    if state == "unavailable":
+        return trn(
+            "{count} unavailable: {tablets}",
+            "{count} unavailable: {tablets}",
+            count,
+            tablets=tablets,
+        )
+    if state == "damaged":
+        return trn(
+            "{count} damaged: {tablets}", "{count} damaged: {tablets}", count, tablets=tablets
+        )
+    return trn("{count} degraded: {tablets}", "{count} degraded: {tablets}", count, tablets=tablets)
 
 
 def _duration(seconds: float) -> str:
-    for unit, size in (("days", 86400), ("hours", 3600), ("minutes", 60)):
-        if seconds >= 2 * size:
-            return f"{seconds / size:.0f} {unit}"
-    return f"{seconds:.0f} s"
+    if seconds >= 2 * 86400:
+        return trn("{count} day", "{count} days", round(seconds / 86400))
+    if seconds >= 2 * 3600:
+        return trn("{count} hour", "{count} hours", round(seconds / 3600))
+    if seconds >= 2 * 60:
+        return trn("{count} minute", "{count} minutes", round(seconds / 60))
+    return tr("{seconds} s", seconds=Number(seconds))
 
 
 def _join(ids: Sequence[int]) -> str:

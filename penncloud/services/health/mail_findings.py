@@ -10,6 +10,7 @@ from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLo
 from twisted.internet.protocol import Protocol
 
 from penncloud.platform.config import Cluster, Smtp
+from penncloud.platform.i18n import Listed, tr, trc, trn
 from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.services.base.findings import Finding
 from penncloud.services.health.reports import ServerReport
@@ -23,9 +24,9 @@ _OVERDUE_S: Final = 900.0
 _CONNECT_TIMEOUT_S: Final = 5.0
 # A message from a hidden address is reported for this long.
 HIDDEN_WARN_S: Final = 7 * 86_400.0
-INCOMING: Final = "incoming mail"
+INCOMING: Final = tr("incoming mail")
 _PRIVATE_CLIENT: Final = "penncloud_smtp_private_client_seconds"
-_QUEUE: Final = "mail queue"
+_QUEUE: Final = tr("mail queue")
 _QUEUE_PAGE: Final = "/admin/mail-queue"
 
 
@@ -33,27 +34,34 @@ def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Findin
     """Check the oldest messages of the queue. Messages on hold are ignored."""
 
     def counted(items: Sequence[Item]) -> str:
-        more = "more than " if has_more and len(items) == len(oldest) else ""
-        return f"{more}{len(items)} {'message' if len(items) == 1 else 'messages'}"
+        if has_more and len(items) == len(oldest):
+            return trn("more than {count} message", "more than {count} messages", len(items))
+        return trn("{count} message", "{count} messages", len(items))
 
     active = [each for each in oldest if not each.is_held]
     if late := [each for each in active if now - each.due > _OVERDUE_S and each.lease is None]:
-        text = f"no mail server has taken {counted(late)}"
-        advice = "check that a mail server is running, and its log"
+        text = tr("no mail server has taken {messages}", messages=counted(late))
+        advice = tr("check that a mail server is running, and its log")
         return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
     if stuck := [each for each in active if now - each.created > QUEUE_WARN_S]:
         first = stuck[0]
-        reply = next((each.reply for each in first.recipients if each.reply), "no attempt yet")
-        text = (
-            f"{counted(stuck)} not delivered for up to {(now - first.created) / 3600:.0f} hours,"
-            f" such as to {first.domain}: {reply}"
+        reply = next((each.reply for each in first.recipients if each.reply), tr("no attempt yet"))
+        text = trn(
+            "{messages} not delivered for up to {count} hour, such as to {domain}: {reply}",
+            "{messages} not delivered for up to {count} hours, such as to {domain}: {reply}",
+            round((now - first.created) / 3600),
+            messages=counted(stuck),
+            domain=first.domain,
+            reply=reply,
         )
-        advice = (
-            "see `penncloud mail queue`; if all domains fail, check that port 25 is open to the"
-            " outside, or set `smart_host` in [smtp]"
+        advice = tr(
+            "see `penncloud mail queue`; if all domains fail, check that port 25 is open to the "
+            "outside, or set `smart_host` in [smtp]"
         )
         return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
-    return Finding("ok", _QUEUE, f"{counted(oldest)} waiting" if oldest else "empty")
+    return Finding(
+        "ok", _QUEUE, tr("{messages} waiting", messages=counted(oldest)) if oldest else tr("empty")
+    )
 
 
 def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
@@ -62,20 +70,32 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
     addresses = {each.info(_PRIVATE_CLIENT).get("address", "") for each in recent}
     clients = ", ".join(sorted(addresses - {""}))
     if any(each.highest("penncloud_smtp_trusts_private_networks") for each in reports):
-        text = "is not checked for forged senders if it comes from any private address or a trusted network"
+        text = tr(
+            "is not checked for forged senders if it comes from any private address or a trusted "
+            "network"
+        )
         if clients:
-            text += f", as it has from {clients}"
-        advice = (
-            "when all machines are upgraded, name only your own servers in `trusted_networks` in [smtp]:"
-            " `penncloud settings --set smtp.trusted_networks=127.0.0.0/8,::1`"
+            text = tr(
+                "is not checked for forged senders if it comes from any private address or a trusted "
+                "network, as it has from {addresses}",
+                addresses=clients,
+            )
+        advice = tr(
+            "when all machines are upgraded, name only your own servers in `trusted_networks` in "
+            "[smtp]: `penncloud settings --set smtp.trusted_networks=127.0.0.0/8,::1`"
         )
         return [Finding("warn", INCOMING, text, advice, "trusted-networks")]
     if not clients:
         return []
-    text = f"has come from {clients}, which hides the addresses of senders: DKIM is checked, but not SPF"
-    advice = (
-        "let the NAT or the container's network pass on the addresses of clients; if it is your own device,"
-        " or a mail server that checks senders, add it to `trusted_networks` in [smtp]"
+    text = tr(
+        "has come from {addresses}, which hides the addresses of senders: DKIM is checked, "
+        "but not SPF",
+        addresses=clients,
+    )
+    advice = tr(
+        "let the NAT or the container's network pass on the addresses of clients; if it is "
+        "your own device, or a mail server that checks senders, add it to `trusted_networks` "
+        "in [smtp]"
     )
     return [Finding("warn", INCOMING, text, advice, "hidden-addresses")]
 
@@ -83,8 +103,16 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
 def check_encryption(smtp: Smtp) -> list[Finding]:
     if smtp.relay_tls != "off" or smtp.smart_host:
         return []
-    text = "is sent without encryption, which Gmail refuses"
-    return [Finding("warn", "mail", text, "remove `relay_tls` from [smtp]", "encryption")]
+    text = tr("is sent without encryption, which Gmail refuses")
+    return [
+        Finding(
+            "warn",
+            trc("what is checked", "mail"),
+            text,
+            tr("remove `relay_tls` from [smtp]"),
+            "encryption",
+        )
+    ]
 
 
 async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
@@ -97,12 +125,33 @@ async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
         endpoint = client_endpoint(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S)
         connection: Any = await connect(endpoint, Protocol)
     except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
-        text = f"rspamd does not answer at {smtp.rspamd}, so mail is delivered unchecked"
+        text = tr(
+            "rspamd does not answer at {url}, so mail is delivered unchecked", url=smtp.rspamd
+        )
         return [
-            Finding("warn", "spam", text, "start rspamd, or correct `rspamd` in [smtp]", "rspamd")
+            Finding(
+                "warn",
+                trc("what is checked", "spam"),
+                text,
+                tr("start rspamd, or correct `rspamd` in [smtp]"),
+                "rspamd",
+            )
         ]
     connection.transport.abortConnection()
-    return [Finding("ok", "spam", f"rspamd answers at {smtp.rspamd}")]
+    return [
+        Finding(
+            "ok", trc("what is checked", "spam"), tr("rspamd answers at {url}", url=smtp.rspamd)
+        )
+    ]
+
+
+def _record_text(record: str, status: str) -> str:
+    texts = {
+        "missing": tr("{record} (missing)", record=record),
+        "wrong": tr("{record} (wrong)", record=record),
+        "unknown": tr("{record} (unknown)", record=record),
+    }
+    return texts.get(status, f"{record} ({status})")
 
 
 async def check_records(
@@ -110,29 +159,43 @@ async def check_records(
 ) -> list[Finding]:
     """Check what large mail providers require of senders. `url` is the address of the pages."""
     problems = [
-        f"{each.type} {each.name} ({each.status})"
+        _record_text(f"{each.type} {each.name}", each.status)
         for each in await checker.check()
         if each.status != "ok" and each.type != "SRV"
     ]
     findings = [
-        Finding("warn", domain, "other servers may refuse mail", each, "refusal")
+        Finding("warn", domain, tr("other servers may refuse mail"), each, "refusal")
         for each in await checker.advice()
     ]
     # Without these, users only have to type the server's name. Wrong ones send their apps elsewhere.
     problems += [
-        f"{each.type} {each.name} (wrong)"
+        _record_text(f"{each.type} {each.name}", each.status)
         for each in await checker.check_calendar_records(url)
         if each.status == "wrong"
     ]
-    advice = f"`penncloud mail dns --domain {domain}` shows the records to add"
+    advice = tr("`penncloud mail dns --domain {domain}` shows the records to add", domain=domain)
     findings += [
-        Finding("warn", domain, f"{each.name} is wrong: {each.found}", advice, "mta-sts")
+        Finding(
+            "warn",
+            domain,
+            tr("{name} is wrong: {found}", name=each.name, found=each.found),
+            advice,
+            "mta-sts",
+        )
         for each in await checker.check_mta_sts(cluster, url)
         if each.type == "TXT" and each.status == "wrong"
     ]
     if problems:
-        advice += ". Name servers can remember earlier ones for some hours"
-        findings.append(
-            Finding("warn", domain, f"DNS records: {', '.join(problems)}", advice, "records")
+        advice = tr(
+            "{advice}. Name servers can remember earlier ones for some hours", advice=advice
         )
-    return findings or [Finding("ok", domain, "has the DNS records for mail")]
+        findings.append(
+            Finding(
+                "warn",
+                domain,
+                tr("DNS records: {records}", records=Listed.of(problems, ", ")),
+                advice,
+                "records",
+            )
+        )
+    return findings or [Finding("ok", domain, tr("has the DNS records for mail"))]

@@ -12,6 +12,7 @@ from penncloud.platform.addresses import is_public
 from penncloud.platform.config import Smtp, parse_address
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import RpcError
 from penncloud.services.base.concurrency import both, gather
@@ -44,11 +45,13 @@ _RESERVED_DOMAINS: Final = (
     ),
     *(".local", ".home.arpa", ".internal"),
 )
-_SMART_HOST: Final = "send through a provider: `penncloud settings --set smtp.smart_host=HOST:587`"
+_SMART_HOST: Final = tr(
+    "send through a provider: `penncloud settings --set smtp.smart_host=HOST:587`"
+)
 
 
 def subject_of(machine: str) -> str:
-    return f"network of {machine}"
+    return tr("network of {machine}", machine=machine)
 
 
 async def ask_machines(
@@ -89,12 +92,24 @@ class NetworkCheck:
         """Check the PTR records of a new machine. `RecordChecker` does so once it is in DNS."""
         findings, name = [], self._hostname
         for address in () if self._smtp.smart_host else filter(is_public, self._addresses):
-            advice = f"set it to {name} with whoever gave you the address, or {_SMART_HOST}"
+            advice = tr(
+                "set it to {name} with whoever gave you the address, or {alternative}",
+                name=name,
+                alternative=_SMART_HOST,
+            )
             try:
                 found = await self._dns.names(address)
-                text = f"the PTR record of {address} is {', '.join(found) or 'missing'}"
+                names = ", ".join(found)
+                text = (
+                    tr("the PTR record of {address} is {names}", address=address, names=names)
+                    if found
+                    else tr("the PTR record of {address} is missing", address=address)
+                )
             except LookupFailed:
-                found, text = [], f"the PTR record of {address} cannot be looked up"
+                found, text = (
+                    [],
+                    tr("the PTR record of {address} cannot be looked up", address=address),
+                )
             findings.append(self._finding("ptr", text, "" if name in found else advice))
         return findings
 
@@ -107,61 +122,97 @@ class NetworkCheck:
 
     async def _check_address(self) -> Finding:
         if public := ", ".join(filter(is_public, self._addresses)):
-            return self._finding("address", f"has the public address {public}")
+            return self._finding(
+                "address", tr("has the public address {addresses}", addresses=public)
+            )
         if not self._addresses:
-            advice = "give the machine an address and a default route"
-            return self._finding("address", "has no route to the internet", advice)
-        text, name = f"has the private address {', '.join(self._addresses)}", self._hostname
+            advice = tr("give the machine an address and a default route")
+            return self._finding("address", tr("has no route to the internet"), advice)
+        addresses, name = ", ".join(self._addresses), self._hostname
         ipv4, ipv6 = await self._look_up(name)
         if router := ", ".join(filter(is_public, ipv4 + ipv6)):
-            text += f"; {name} leads to {router}, which has to forward the ports"
+            text = tr(
+                "has the private address {addresses}; {name} leads to {router}, which has to forward "
+                "the ports",
+                addresses=addresses,
+                name=name,
+                router=router,
+            )
             return self._finding("address", text)
-        advice = (
-            f"forward the cloud's ports from a public address, and publish that for {name}: by hand, or with"
-            f" `penncloud dns address {self._machine} ADDRESS`. A cloud for one network needs neither"
+        advice = tr(
+            "forward the cloud's ports from a public address, and publish that for {name}: by "
+            "hand, or with `penncloud dns address {machine} ADDRESS`. A cloud for one network "
+            "needs neither",
+            name=name,
+            machine=self._machine,
         )
-        return self._finding("address", f"{text}, which the internet cannot reach", advice)
+        return self._finding(
+            "address",
+            tr(
+                "has the private address {addresses}, which the internet cannot reach",
+                addresses=addresses,
+            ),
+            advice,
+        )
 
     async def _check_sending(self) -> Finding:
         smtp = self._smtp
         if smtp.smart_host:
             return await self._check_smart_host()
-        port = f"port {smtp.relay_port}"
+        port = smtp.relay_port
         if reason := self._reason_not_to_probe():
-            return self._finding("sending", f"outgoing {port} is not checked: {reason}")
+            return self._finding(
+                "sending",
+                tr("outgoing port {port} is not checked: {reason}", port=port, reason=reason),
+            )
         found = await gather(self._mail_servers(each) for each in smtp.probe_domains)
         servers = [each for addresses in found for each in addresses]
-        domains = " or ".join(smtp.probe_domains)
+        domains = Listed.of(smtp.probe_domains, "or")
         if not servers:
-            text = f"outgoing {port} cannot be checked: DNS gives no mail server of {domains}"
-            advice = "check the name servers, or `resolver` and `probe_domains` in [smtp]"
+            text = tr(
+                "outgoing port {port} cannot be checked: DNS gives no mail server of {domains}",
+                port=port,
+                domains=domains,
+            )
+            advice = tr("check the name servers, or `resolver` and `probe_domains` in [smtp]")
             return self._finding("sending", text, advice)
         if any(await gather(self._can_connect(each, smtp.relay_port) for each in servers)):
-            return self._finding("sending", f"{port} leads out")
-        text = f"{port} does not lead out, so mail to others waits: no server of {domains} answers"
-        advice = (
-            f"open the port in your firewall, ask your hosting company to open it, or {_SMART_HOST}"
+            return self._finding("sending", tr("port {port} leads out", port=port))
+        text = tr(
+            "port {port} does not lead out, so mail to others waits: no server of {domains} "
+            "answers",
+            port=port,
+            domains=domains,
+        )
+        advice = tr(
+            "open the port in your firewall, ask your hosting company to open it, or {alternative}",
+            alternative=_SMART_HOST,
         )
         return self._finding("sending", text, advice)
 
     def _reason_not_to_probe(self) -> str:
         if not self._smtp.probe_domains:
-            return "probe_domains in [smtp] is empty"
+            return tr("probe_domains in [smtp] is empty")
         # Trial clouds connect only to servers that were configured.
         domain = self._domain.lower().removesuffix(".")
         is_trial = "." not in domain or f".{domain}".endswith(_RESERVED_DOMAINS)
         if is_trial and self._smtp.probe_domains == Smtp().probe_domains:
-            return (
-                f"{domain} is not a domain on the internet, and probe_domains in [smtp] is not set"
+            return tr(
+                "{domain} is not a domain on the internet, and probe_domains in [smtp] is not set",
+                domain=domain,
             )
         return ""
 
     async def _check_smart_host(self) -> Finding:
         server = self._smtp.smart_host
         if await self._can_connect(*parse_address(server)):
-            return self._finding("sending", f"reaches {server}, which sends its mail")
-        advice = "correct `smart_host` in [smtp], or open its port in your firewall"
-        return self._finding("sending", f"does not reach {server}, so mail to others waits", advice)
+            return self._finding(
+                "sending", tr("reaches {server}, which sends its mail", server=server)
+            )
+        advice = tr("correct `smart_host` in [smtp], or open its port in your firewall")
+        return self._finding(
+            "sending", tr("does not reach {server}, so mail to others waits", server=server), advice
+        )
 
     async def _can_connect(self, host: str, port: int) -> bool:
         return await can_connect(self._reactor, host, port, _CONNECT_TIMEOUT_S)

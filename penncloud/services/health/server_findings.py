@@ -7,6 +7,7 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from penncloud.platform.i18n import Listed, Number, tr, trc, trn
 from penncloud.services.base.findings import LEVELS, Finding, Level
 from penncloud.services.cluster.history import DiskUse
 from penncloud.services.health.reports import ServerReport
@@ -26,20 +27,19 @@ CERTIFICATE_WARN_S: Final = 21 * 86400.0
 _CERTIFICATE_BAD_S: Final = 3 * 86400.0
 _OPEN_FILES_WARN: Final = 0.8
 
-UNREACHABLE_ADVICE: Final = "check that the server is running and that no firewall blocks the port"
-_FREE_SPACE: Final = "free disk space or add a storage server"
-_RENEW: Final = (
-    "see in the log of the machine's agent why it is not renewed, or renew it with `penncloud ca issue`;"
-    " servers load it without a restart"
+UNREACHABLE_ADVICE: Final = tr(
+    "check that the server is running and that no firewall blocks the port"
 )
-# By the label `kind` of the metric: its name in a finding, and the advice.
+_FREE_SPACE: Final = tr("free disk space or add a storage server")
+_RENEW: Final = tr(
+    "see in the log of the machine's agent why it is not renewed, or renew it with "
+    "`penncloud ca issue`; servers load it without a restart"
+)
+# By the label `kind` of the metric: the advice.
 _CERTIFICATES: Final = {
-    "server": ("the certificate of {}", _RENEW),
-    "authority": (
-        "the authority that {} trusts",
-        "replace the authority, see `penncloud ca --help`",
-    ),
-    "public": ("the public certificate of {}", "replace the file `tls_cert` of its configuration"),
+    "server": _RENEW,
+    "authority": tr("replace the authority, see `penncloud ca --help`"),
+    "public": tr("replace the file `tls_cert` of its configuration"),
 }
 
 
@@ -52,18 +52,24 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
                 Finding("bad", report.id, report.error, UNREACHABLE_ADVICE, "unreachable")
             )
         elif report.not_ready:
-            text = f"not ready: {report.not_ready}"
-            findings.append(Finding("warn", report.id, text, "check its log", "not-ready"))
+            text = tr("not ready: {reason}", reason=report.not_ready)
+            findings.append(Finding("warn", report.id, text, tr("check its log"), "not-ready"))
         if space_level := report.highest("penncloud_storage_space_level"):
-            refused = "large writes" if space_level == 1 else "all but the smallest writes"
-            text = f"storage is nearly full: {refused} are refused"
+            text = (
+                tr("storage is nearly full: large writes are refused")
+                if space_level == 1
+                else tr("storage is nearly full: all but the smallest writes are refused")
+            )
             findings.append(
-                Finding("bad", report.id, text, "delete files or add disk space", "full")
+                Finding("bad", report.id, text, tr("delete files or add disk space"), "full")
             )
     complete = [report for report in reports if not report.error]
     if not complete:
-        advice = "set metrics_port in the configuration and use --tls-dir"
-        return [*findings, Finding("warn", "metrics", "not available", advice)]
+        advice = tr("set metrics_port in the configuration and use --tls-dir")
+        return [
+            *findings,
+            Finding("warn", trc("what is checked", "metrics"), tr("not available"), advice),
+        ]
     return [
         *findings,
         _check_clocks(complete),
@@ -79,19 +85,38 @@ def _check_clocks(reports: Sequence[ServerReport]) -> Finding:
     worst = max(reports, key=lambda report: abs(report.clock_offset_s))
     offset_s = abs(worst.clock_offset_s)
     if offset_s < _CLOCK_WARN_S:
-        return Finding("ok", "clocks", f"within {max(offset_s, 0.1):.1f} s of this host")
+        return Finding(
+            "ok",
+            trc("what is checked", "clocks"),
+            tr("within {seconds} s of this host", seconds=Number(max(offset_s, 0.1), 1)),
+        )
     level: Level = "bad" if offset_s >= _CLOCK_BAD_S else "warn"
-    text = f"{worst.id} differs from this host by {worst.clock_offset_s:+.1f} s"
-    return Finding(level, "clocks", text, "run an NTP client on every host (apt install chrony)")
+    seconds = Listed.of(("+" if worst.clock_offset_s > 0 else "-", Number(offset_s, 1)), "")
+    text = tr("{server} differs from this host by {seconds} s", server=worst.id, seconds=seconds)
+    return Finding(
+        level,
+        trc("what is checked", "clocks"),
+        text,
+        tr("run an NTP client on every host (apt install chrony)"),
+    )
 
 
 def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Finding:
     different = [report for report in reports if report.version != own_version]
     if not different:
-        return Finding("ok", "versions", f"{own_version} on all servers")
+        return Finding(
+            "ok",
+            trc("what is checked", "versions"),
+            tr("{version} on all servers", version=own_version),
+        )
     text = ", ".join(f"{report.id}: {report.version or 'unknown'}" for report in different)
-    advice = "upgrade all hosts, one after the other"
-    return Finding("warn", "versions", f"{text}; this host: {own_version}", advice)
+    advice = tr("upgrade all hosts, one after the other")
+    return Finding(
+        "warn",
+        trc("what is checked", "versions"),
+        tr("{text}; this host: {version}", text=text, version=own_version),
+        advice,
+    )
 
 
 def _names_by_server(reports: Sequence[ServerReport], metric: str) -> str:
@@ -100,45 +125,65 @@ def _names_by_server(reports: Sequence[ServerReport], metric: str) -> str:
     for report in reports:
         if names := report.info(metric).get("names"):
             servers.setdefault(names.replace(",", ", "), []).append(report.id)
-    return "; ".join(f"{names} on {', '.join(ids)}" for names, ids in servers.items())
+    return Listed.of(
+        (
+            tr("{names} on {servers}", names=names, servers=", ".join(ids))
+            for names, ids in servers.items()
+        ),
+        "; ",
+    )
 
 
 def _check_confinement(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     if text := _names_by_server(reports, "penncloud_http_missing_confinement"):
-        advice = (
-            "Landlock needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and seccomp the package"
-            " libseccomp2. With systemd, run `penncloud install` again, so that the units allow both"
+        advice = tr(
+            "Landlock needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and seccomp "
+            "the package libseccomp2. With systemd, run `penncloud install` again, so that the "
+            "units allow both"
         )
-        yield Finding("warn", "decoders", f"files are decoded without {text}", advice)
+        yield Finding(
+            "warn",
+            trc("what is checked", "decoders"),
+            tr("files are decoded without {text}", text=text),
+            advice,
+        )
 
 
 def _check_libreoffice(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     """LibreOffice is optional, so its absence is no warning, and nobody is alerted."""
     metric = "penncloud_http_missing_office_components"
     if servers := ", ".join(report.id for report in reports if report.highest(metric)):
-        text = (
-            f"shown only as text on {servers}. For their pages, install LibreOffice there:"
-            " `apt install --no-install-recommends libreoffice-writer-nogui libreoffice-calc-nogui"
-            " libreoffice-impress-nogui libreoffice-draw-nogui`"
+        text = tr(
+            "shown only as text on {servers}. For their pages, install LibreOffice there: `apt "
+            "install --no-install-recommends libreoffice-writer-nogui libreoffice-calc-nogui "
+            "libreoffice-impress-nogui libreoffice-draw-nogui`",
+            servers=servers,
         )
-        yield Finding("ok", "office files", text)
+        yield Finding("ok", tr("office files"), text)
 
 
 def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     if text := _names_by_server(reports, "penncloud_outdated_libraries"):
-        advice = (
-            "update them on these machines with `pip install -c penncloud/constraints.txt LIBRARY...`"
-            " in PennCloud's checkout and environment, and restart the servers"
+        advice = tr(
+            "update them on these machines with `pip install -c penncloud/constraints.txt "
+            "LIBRARY...` in PennCloud's checkout and environment, and restart the servers"
         )
-        yield Finding("warn", "libraries", f"older than the tested versions: {text}", advice)
+        yield Finding(
+            "warn",
+            trc("what is checked", "libraries"),
+            tr("older than the tested versions: {text}", text=text),
+            advice,
+        )
 
 
 def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     for report in reports:
         used, most = report.highest("process_open_fds"), report.samples.get("process_max_fds")
         if most and used > _OPEN_FILES_WARN * most:
-            text = f"{used:.0f} of {most:.0f} file descriptors in use"
-            yield Finding("warn", report.id, text, "increase the limit (LimitNOFILE)", "files")
+            text = tr(
+                "{used} of {most} file descriptors in use", used=Number(used), most=Number(most)
+            )
+            yield Finding("warn", report.id, text, tr("increase the limit (LimitNOFILE)"), "files")
 
 
 # -- disks -------------------------------------------------------------------------------------------
@@ -146,11 +191,15 @@ def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
 
 def check_disk(path: str, free: int, total: int, sync_s: float) -> Finding:
     """Check a data directory. `free` and `total` are in bytes; `sync_s` is the duration of a small fsync."""
-    text = f"{_free_text(free, total)}, fsync takes {sync_s * 1000:.1f} ms"
+    text = tr(
+        "{free_space}, fsync takes {milliseconds} ms",
+        free_space=_free_text(free, total),
+        milliseconds=Number(sync_s * 1000, 1),
+    )
     if (finding := _check_space(path, text, free, total)).level != "ok":
         return finding
     if sync_s > _SYNC_WARN_S:
-        return Finding("warn", path, text, "use a faster disk: every write waits for fsync")
+        return Finding("warn", path, text, tr("use a faster disk: every write waits for fsync"))
     return Finding("ok", path, text)
 
 
@@ -167,7 +216,7 @@ def check_disks(
                 x for x in history.get(report.id, ()) if abs(x.capacity_bytes / total - 1) < 0.05
             ]
             days = _days_until_full(free, past)
-            text = _free_text(free, total) + _forecast_text(days)
+            text = _with_forecast(_free_text(free, total), days)
             found.append((_check_space(subject, text, free, total, days), days, free))
     found.sort(key=lambda each: (LEVELS.index(each[0].level), *each[1:]))
     return found[0][0] if found else None
@@ -178,7 +227,12 @@ def _check_space(
 ) -> Finding:
     share = free / total if total else 0.0
     if share < _DISK_BAD or days < _FULL_BAD_DAYS:
-        return Finding("bad", subject, text, f"{_FREE_SPACE}: writes fail when the disk is full")
+        return Finding(
+            "bad",
+            subject,
+            text,
+            tr("free disk space or add a storage server: writes fail when the disk is full"),
+        )
     if share < _DISK_WARN or days < FULL_WARN_DAYS:
         return Finding("warn", subject, text, _FREE_SPACE)
     return Finding("ok", subject, text)
@@ -196,14 +250,26 @@ def _days_until_full(free: float, past: Sequence[DiskUse]) -> float:
 
 
 def _free_text(free: float, total: float) -> str:
-    return f"{free / 1e9:.1f} GB of {total / 1e9:.1f} GB free"
+    return tr(
+        "{free} GB of {total} GB free", free=Number(free / 1e9, 1), total=Number(total / 1e9, 1)
+    )
 
 
-def _forecast_text(days: float) -> str:
+def _with_forecast(free_space: str, days: float) -> str:
+    if math.isinf(days):
+        return free_space
     if days > _MAX_FORECAST_DAYS:
-        return "" if math.isinf(days) else ", enough for more than a year at the present rate"
-    when = "within two days" if days < 2 else f"in about {days:.0f} days"
-    return f", full {when} at the present rate"
+        return tr(
+            "{free_space}, enough for more than a year at the present rate", free_space=free_space
+        )
+    if days < 2:
+        return tr("{free_space}, full within two days at the present rate", free_space=free_space)
+    return trn(
+        "{free_space}, full in about {count} day at the present rate",
+        "{free_space}, full in about {count} days at the present rate",
+        round(days),
+        free_space=free_space,
+    )
 
 
 # -- certificates ------------------------------------------------------------------------------------
@@ -220,19 +286,43 @@ def check_certificates(subject: str, reports: Iterable[ServerReport], now: float
     if not ends:
         return None
     end, server, kind = min(ends)
-    name, advice = _CERTIFICATES[kind]
     first = check_certificate(subject, end - now)
     if first.level == "ok":
         return first
-    return Finding(first.level, subject, f"{name.format(server)} {first.text}", advice)
+    expires_when = first.message("text")
+    texts = {
+        "server": tr(
+            "the certificate of {server} {expires_when}", server=server, expires_when=expires_when
+        ),
+        "authority": tr(
+            "the authority that {server} trusts {expires_when}",
+            server=server,
+            expires_when=expires_when,
+        ),
+        "public": tr(
+            "the public certificate of {server} {expires_when}",
+            server=server,
+            expires_when=expires_when,
+        ),
+    }
+    return Finding(first.level, subject, texts[kind], _CERTIFICATES[kind])
 
 
 def check_certificate(path: str, remaining_s: float) -> Finding:
     """Check a certificate that expires in `remaining_s` seconds."""
     days = remaining_s / 86400
     if remaining_s < _CERTIFICATE_BAD_S:
-        text = f"expires in {days:.1f} days" if days > 0 else f"expired {-days:.1f} days ago"
+        text = (
+            tr("expires in {days} days", days=Number(days, 1))
+            if days > 0
+            else tr("expired {days} days ago", days=Number(-days, 1))
+        )
         return Finding("bad", path, text, _RENEW)
     if remaining_s < CERTIFICATE_WARN_S:
-        return Finding("warn", path, f"expires in {days:.0f} days", _RENEW)
-    return Finding("ok", path, f"valid for {days:.0f} days")
+        return Finding(
+            "warn",
+            path,
+            trn("expires in {count} day", "expires in {count} days", round(days)),
+            _RENEW,
+        )
+    return Finding("ok", path, trn("valid for {count} days", "valid for {count} days", round(days)))

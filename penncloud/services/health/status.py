@@ -10,6 +10,7 @@ from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.services.base.findings import LEVELS, Finding, Level, worst_level
 from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.common import Common
@@ -64,7 +65,11 @@ class Status(msgspec.Struct, frozen=True):
         return [each for each in self.findings if each.is_problem]
 
     def including(self, findings: Iterable[Finding]) -> Status:
-        return _status([*self.findings, *map(_entry, findings)], self.checking)
+        return _status([*self.findings, *map(_entry, findings)], self.checking).in_english()
+
+    def in_english(self) -> Status:
+        """Return it with plain strings instead of messages."""
+        return msgspec.convert(msgspec.to_builtins(self, enc_hook=str), Status)
 
 
 def is_accepted(finding: Finding, accepted: Collection[str]) -> bool:
@@ -73,9 +78,14 @@ def is_accepted(finding: Finding, accepted: Collection[str]) -> bool:
 
 
 def _entry(finding: Finding, accepted: Collection[str] = ()) -> Entry:
-    level, subject, text, advice = finding.level, finding.subject, finding.text, finding.advice
     return Entry(
-        level, subject, text, advice, finding.id, finding.url, is_accepted(finding, accepted)
+        finding.level,
+        finding.message("subject"),
+        finding.message("text"),
+        finding.message("advice"),
+        finding.id,
+        finding.url,
+        is_accepted(finding, accepted),
     )
 
 
@@ -89,13 +99,22 @@ def _status(entries: Iterable[Entry], checking: Sequence[str]) -> Status:
 def _summary(problems: Sequence[Entry], checking: Sequence[str]) -> str:
     serious = sum(each.level == "bad" for each in problems)
     warnings = len(problems) - serious
-    counted = f"{warnings} {'warning' if warnings == 1 else 'warnings'}"
     if serious:
-        text = f"{serious} serious {'problem' if serious == 1 else 'problems'}"
-        return f"The cloud needs you now: it has {text}{f' and {counted}' if warnings else ''}."
+        counted = [trn("{count} serious problem", "{count} serious problems", serious)]
+        if warnings:
+            counted.append(trn("{count} warning", "{count} warnings", warnings))
+        return tr("The cloud needs you now: it has {problems}.", problems=Listed.of(counted))
     if warnings:
-        return f"The cloud works, but it has {counted}."
-    return "No problem so far, but some checks are still running." if checking else "All is well."
+        return trn(
+            "The cloud works, but it has {count} warning.",
+            "The cloud works, but it has {count} warnings.",
+            warnings,
+        )
+    return (
+        tr("No problem so far, but some checks are still running.")
+        if checking
+        else tr("All is well.")
+    )
 
 
 class Health:
@@ -111,6 +130,10 @@ class Health:
 
     async def status(self, patience_s: float | None = None) -> Status:
         """Return the state, also without the store. See `Checks.run`."""
+        return (await self.worded_status(patience_s)).in_english()
+
+    async def worded_status(self, patience_s: float | None = None) -> Status:
+        """Like `status`, with messages as texts, for a page."""
         checking = Deferred.fromCoroutine(self.checks.run(patience_s))
         await self._reading.refresh(0, patience_s)
         if not isinstance(self._reading.outcome, Failure | None):

@@ -23,7 +23,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Listed, Size, message_of, tr
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import Inheritance
@@ -122,8 +122,11 @@ class Deletions:
         await self._common.groups.get(name)
         if await self._has_data(name):
             size = (await self._common.quotas.usage(name)).total
-            data = f"{size_text(size)} of data" if size else "empty files or folders, or a chat"
-            raise NotConfirmed(f"The group {name} has {data}.")
+            raise NotConfirmed(
+                tr("The group {name} has {size} of data.", name=name, size=Size(size))
+                if size
+                else tr("The group {name} has empty files or folders, or a chat.", name=name)
+            )
         await self.start_group(name, actor=actor)
         await self.complete(name)
 
@@ -150,12 +153,12 @@ class Deletions:
         if deletion is None:
             account = await self._accounts.get(name)
             if account is None or not account.is_leaving:
-                raise DeletionRefused(f"{name} is not being deleted.")
+                raise DeletionRefused(tr("{name} is not being deleted.", name=name))
         elif deletion.can_cancel:
             await self._remove(deletion)
             await self._common.audit.finish(deletion.entry, "cancelled")
         else:
-            raise DeletionRefused(f"It is too late to cancel the deletion of {name}.")
+            raise DeletionRefused(tr("It is too late to cancel the deletion of {name}.", name=name))
         await self._resume(name)
         await self._common.audit.record(actor, "cancel deletion", name)
         # This stops a check in progress. Its run may have locked the account again, which the next undoes.
@@ -167,9 +170,11 @@ class Deletions:
         """Let the name of a deleted owner be used again. Raises DeletionRefused, and as `complete`."""
         deletion = await find_deletion(self._table, name)
         if deletion is None:
-            raise DeletionRefused(f"The name {name} is not reserved.")
+            raise DeletionRefused(tr("The name {name} is not reserved.", name=name))
         if deletion.finished is None:
-            raise DeletionRefused(f"The name {name} can be released only after its data is gone.")
+            raise DeletionRefused(
+                tr("The name {name} can be released only after its data is gone.", name=name)
+            )
         await self._jobs.schedule(DELETION, name, MARGIN_S)
         stage = "handing-over" if deletion.stage == "deleted" else deletion.stage
         await self._store(replace(deletion, stage=stage, releases_name=True))
@@ -202,23 +207,45 @@ class Deletions:
         texts = []
         if emptied := [group.name for group in groups if group.members == (name,)]:
             texts.append(
-                f"{name} is the only member of {', '.join(emptied)}. Mail to a group without members is"
-                " refused, and an heir does not become a member."
+                tr(
+                    "{name} is the only member of {groups}. Mail to a group without members is refused, "
+                    "and an heir does not become a member.",
+                    name=name,
+                    groups=", ".join(emptied),
+                )
             )
         own = await find_group(self._table, name)
         if own is not None and not heir and await self._has_data(name):
             texts.append(
-                f"The members of {name} lose all that it stores, such as the files of its team folder,"
-                " unless it is given to a user or another group."
+                tr(
+                    "The members of {name} lose all that it stores, such as the files of its team folder,"
+                    " unless it is given to a user or another group.",
+                    name=name,
+                )
             )
         if own is not None and own.has_channel:
-            texts.append(f"The channel of {name} is deleted with all its messages, in any case.")
-        if group := await find_group(self._table, heir):
-            when = "" if group.has_mailbox else " once the group has a shared mailbox"
             texts.append(
-                f"All members of {heir} can then read the files of {name}, and the mail{when}."
+                tr(
+                    "The channel of {name} is deleted with all its messages, in any case.",
+                    name=name,
+                )
             )
-        return " ".join(texts)
+        if group := await find_group(self._table, heir):
+            texts.append(
+                tr(
+                    "All members of {heir} can then read the files of {name}, and the mail.",
+                    heir=heir,
+                    name=name,
+                )
+                if group.has_mailbox
+                else tr(
+                    "All members of {heir} can then read the files of {name}, and the mail once the group"
+                    " has a shared mailbox.",
+                    heir=heir,
+                    name=name,
+                )
+            )
+        return Listed.of(texts, " ")
 
     def inheritance(self) -> Inheritance:
         """Return what an heir gets, and what is deleted in any case, of all features."""
@@ -249,9 +276,18 @@ class Deletions:
         earlier = await find_deletion(self._table, name)
         if earlier and earlier.is_group == is_group and not await self._is_name_in_use(earlier):
             if heir != earlier.heir and (heir or earlier.finished is None):
-                given = f"to {earlier.heir}" if earlier.heir else "to nobody"
-                advice = " Cancel it first." if earlier.can_cancel else ""
-                raise DeletionRefused(f"The deletion of {name} gives its data {given}.{advice}")
+                text = (
+                    tr(
+                        "The deletion of {name} gives its data to {heir}.",
+                        name=name,
+                        heir=earlier.heir,
+                    )
+                    if earlier.heir
+                    else tr("The deletion of {name} gives its data to nobody.", name=name)
+                )
+                raise DeletionRefused(
+                    Listed.of((text, tr("Cancel it first.")), " ") if earlier.can_cancel else text
+                )
             return
         account = await self._check(name, heir, is_group=is_group)
         # A group without data is only an address, whose name is free at once, like that of an alias.
@@ -283,11 +319,17 @@ class Deletions:
         if is_group:
             await self._common.groups.get(name)
         elif (account := await self._accounts.get(name)) is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+            raise NoSuchAccount(tr("There is no account {name}.", name=name))
         deletions = {each.name: each for each in await self._row.values(DELETIONS)}
         for other in deletions.values():
             if other.heir == name and other.stage != "deleted":
-                raise DeletionRefused(f"{name} is receiving the data of {other.name}.")
+                raise DeletionRefused(
+                    tr(
+                        "{name} is receiving the data of {other_name}.",
+                        name=name,
+                        other_name=other.name,
+                    )
+                )
         if account is not None and account.is_admin:
             await self._check_other_administrator({name, *deletions})
         if heir:
@@ -297,26 +339,32 @@ class Deletions:
     async def _check_servers(self) -> None:
         """Refuse while a server could run that writes to a locked account, or gives its name away."""
         try:
-            await self._common.migrations.require_upgrade("the deletion")
+            await self._common.migrations.require_upgrade(tr("the deletion"))
         except UpgradePending as error:
-            raise DeletionRefused(f"{error} Until then, you can disable an account.") from error
+            raise DeletionRefused(
+                tr("{reason} Until then, you can disable an account.", reason=error)
+            ) from error
 
     async def _check_other_administrator(self, leaving: Collection[str]) -> None:
         async for account in self._accounts.all():
             if account.is_admin and not account.disabled and account.name not in leaving:
                 return
         raise DeletionRefused(
-            "The last administrator cannot be deleted. Make another user an administrator first."
+            tr(
+                "The last administrator cannot be deleted. Make another user an administrator first."
+            )
         )
 
     async def _check_heir(self, name: str, heir: str, leaving: Collection[str]) -> None:
         check_not_foreign(heir, DeletionRefused)
         if heir == name:
-            raise DeletionRefused(f"{name} cannot receive its own data.")
+            raise DeletionRefused(tr("{name} cannot receive its own data.", name=name))
         if heir in leaving and (
             await self._accounts.exists(heir) or await find_group(self._table, heir)
         ):
-            raise DeletionRefused(f"{heir} is being deleted, and cannot receive the data.")
+            raise DeletionRefused(
+                tr("{heir} is being deleted, and cannot receive the data.", heir=heir)
+            )
         await self._check_transfer(name, heir)
 
     async def _check_transfer(self, name: str, heir: str) -> None:
@@ -324,28 +372,42 @@ class Deletions:
         if account is None:
             group = await find_group(self._table, heir)
             if group is None:
-                raise DeletionRefused(f"There is no account {heir} that could receive the data.")
+                raise DeletionRefused(
+                    tr("There is no account {heir} that could receive the data.", heir=heir)
+                )
             if not group.has_folder:
                 raise DeletionRefused(
-                    f"The group {heir} has no team folder that could receive the files. Give it one"
-                    f" on its page, or with “penncloud group set {heir} --folder”."
+                    tr(
+                        "The group {heir} has no team folder that could receive the files. Give it one on its"
+                        " page, or with “penncloud group set {heir} --folder”.",
+                        heir=heir,
+                    )
                 )
         elif account.disabled:
             raise DeletionRefused(
-                f"{heir} is disabled, so the inherited shares and links would not work."
-                f" Enable {heir}, or choose another user."
+                tr(
+                    "{heir} is disabled, so the inherited shares and links would not work. Enable {heir},"
+                    " or choose another user.",
+                    heir=heir,
+                )
             )
         try:
             size = sum([await each.check_transfer(name, heir) for each in self._common.features])
         except PennCloudError as error:
             if error.retryable:
                 raise
-            raise DeletionRefused(str(error)) from error
+            raise DeletionRefused(message_of(error)) from error
         free = (await self._common.quotas.usage(heir)).free
         if size > free:
             raise DeletionRefused(
-                f"The data of {name} needs {size_text(size)}, but {heir} has only"
-                f" {size_text(free)} of free space. Raise the quota of {heir}."
+                tr(
+                    "The data of {name} needs {size}, but {heir} has only {free} of free space. Raise the"
+                    " quota of {heir}.",
+                    name=name,
+                    size=Size(size),
+                    heir=heir,
+                    free=Size(free),
+                )
             )
 
     async def _has_data(self, name: str) -> bool:

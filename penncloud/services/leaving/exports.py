@@ -13,6 +13,7 @@ from typing import IO, Final
 
 from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import Lost
@@ -49,7 +50,10 @@ class Exports:
         """
         if self._running[actor] >= MAX_EXPORTS:
             raise TooManyExports(
-                f"You have {MAX_EXPORTS} exports in progress. Wait until one has ended, or cancel it."
+                tr(
+                    "You have {limit} exports in progress. Wait until one has ended, or cancel it.",
+                    limit=MAX_EXPORTS,
+                )
             )
         self._running[actor] += 1
         try:
@@ -101,10 +105,10 @@ class Exports:
         if not (
             await self._common.accounts.exists(name) or await find_group(self._common.table, name)
         ):
-            raise NoSuchAccount(f"There is no account {name}.")
+            raise NoSuchAccount(tr("There is no account {name}.", name=name))
         deletion = await find_deletion(self._common.table, name)
         if deletion is not None and not deletion.can_cancel:
-            raise NoSuchAccount(f"The account {name} is being deleted.")
+            raise NoSuchAccount(tr("The account {name} is being deleted.", name=name))
 
 
 class _Losses:

@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.platform.tls.removed_machines import IDS_PER_MACHINE
 from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.messages import ClusterView, NodeInfo, TabletInfo
@@ -84,40 +85,57 @@ def _machine(name: str, nodes: list[NodeInfo]) -> Machine:
 def survival(view: ClusterView) -> Survival:
     """Return what the cloud survives at the moment of the view."""
     if not view.coordinators and sum(node.role == "agent" for node in view.nodes) < 2:
-        return Survival("unknown", "The data is in PostgreSQL, which decides what it survives.")
+        return Survival("unknown", tr("The data is in PostgreSQL, which decides what it survives."))
     machines = by_machine(view.nodes)
     running = [one.name for one in machines if one.state != "dead"]
     dead = [one.name for one in machines if one.state == "dead"]
-    prefix = f"{_listed(dead, 'and')} {'is' if len(dead) == 1 else 'are'} down. " if dead else ""
+    prefix = (
+        trn("{machines} is down.", "{machines} are down.", len(dead), machines=Listed.of(dead))
+        if dead
+        else ""
+    )
     live = {node.id: machine_of(node) for node in view.nodes if node.state != "dead"}
     needed = tuple(name for name in running if not _works_without(name, view, live))
     spare = [name for name in running if name not in needed]
     if not view.coordinators:
         return _survival_with_database(prefix, needed, spare)
     if not view.tablets or any(tablet.state == "unavailable" for tablet in view.tablets):
-        return Survival("nothing", f"{prefix}Some data is not available now.", needed)
+        return Survival(
+            "nothing", _sentences(prefix, tr("Some data is not available now.")), needed
+        )
     if waiting := _waiting_for(view, live):
-        text = f"The cloud is not ready for the loss of a machine yet: {waiting}."
-        return Survival("copying", prefix + text, needed)
+        text: str = tr(
+            "The cloud is not ready for the loss of a machine yet: {reason}.", reason=waiting
+        )
+        return Survival("copying", _sentences(prefix, text), needed)
     if not needed:
-        return Survival("any", f"{prefix}The cloud survives the loss of any one machine.")
+        return Survival(
+            "any", _sentences(prefix, tr("The cloud survives the loss of any one machine."))
+        )
     text = _what_is_needed(needed, spare)
     if len(running) < 3:
-        text += " With three running machines it can survive the loss of any one."
+        text = _sentences(
+            text, tr("With three running machines it can survive the loss of any one.")
+        )
     else:
-        text += f" {_why_needed(needed[0], view, live)}"
-    return Survival("some" if spare else "nothing", prefix + text, needed)
+        text = _sentences(text, _why_needed(needed[0], view, live))
+    return Survival("some" if spare else "nothing", _sentences(prefix, text), needed)
 
 
 def _survival_with_database(prefix: str, needed: tuple[str, ...], spare: Sequence[str]) -> Survival:
     if needed:
         return Survival(
-            "some" if spare else "nothing", prefix + _what_is_needed(needed, spare), needed
+            "some" if spare else "nothing",
+            _sentences(prefix, _what_is_needed(needed, spare)),
+            needed,
         )
     if not spare:
-        return Survival("nothing", prefix.strip())
+        return Survival("nothing", prefix)
     return Survival(
-        "any", f"{prefix}The cloud survives the loss of any one machine, if PostgreSQL does."
+        "any",
+        _sentences(
+            prefix, tr("The cloud survives the loss of any one machine, if PostgreSQL does.")
+        ),
     )
 
 
@@ -131,14 +149,18 @@ def removal_hints(view: ClusterView) -> list[str]:
 
 
 def _what_is_needed(needed: Sequence[str], spare: Sequence[str]) -> str:
+    needed_machines, spare_machines = Listed.of(needed, "or"), Listed.of(spare, "or")
     if spare:
-        return (
-            f"The cloud survives the loss of {_listed(spare, 'or')},"
-            f" but not of {_listed(needed, 'or')}."
+        return tr(
+            "The cloud survives the loss of {spare_machines}, but not of {needed_machines}.",
+            spare_machines=spare_machines,
+            needed_machines=needed_machines,
         )
     if len(needed) == 1:
-        return "The cloud runs on one machine and does not survive its loss."
-    return f"The cloud does not survive the loss of {_listed(needed, 'or')}."
+        return tr("The cloud runs on one machine and does not survive its loss.")
+    return tr(
+        "The cloud does not survive the loss of {needed_machines}.", needed_machines=needed_machines
+    )
 
 
 def _works_without(machine: str, view: ClusterView, live: Mapping[str, str]) -> bool:
@@ -149,14 +171,16 @@ def _why_needed(machine: str, view: ClusterView, live: Mapping[str, str]) -> str
     """Return why the cloud would stop without a machine, or "". `live`: machines of live servers, by id."""
     left = {node_id for node_id, name in live.items() if name != machine}
     if any(not left & _usable(tablet) for tablet in view.tablets):
-        return f"{machine} has the only copy of some data."
+        return tr("{machine} has the only copy of some data.", machine=machine)
     voters = set(view.voters or (one.id for one in view.coordinators if one.role != "learner"))
     if view.coordinators and 2 * len(voters & left) <= len(voters):
-        return f"Without {machine}, too few coordinators are left."
+        return tr("Without {machine}, too few coordinators are left.", machine=machine)
     for role in _SERVING_ROLES:
         servers = {node.id for node in view.nodes if node.role == role}
         if servers and not servers & left:
-            return f"Only {machine} runs a server of the role {role}."
+            return tr(
+                "Only {machine} runs a server of the role {role}.", machine=machine, role=role
+            )
     return ""
 
 
@@ -177,9 +201,14 @@ def _waiting_for(view: ClusterView, live: Mapping[str, str]) -> str:
         for tablet in view.tablets
     )
     if behind and wanted > 1:
-        return f"{behind} of {len(view.tablets)} tablets are still to be copied"
-    return "its coordinators are being moved" if view.regrouping else ""
+        return trn(
+            "{count} of {total} tablets are still to be copied",
+            "{count} of {total} tablets are still to be copied",
+            behind,
+            total=len(view.tablets),
+        )
+    return tr("its coordinators are being moved") if view.regrouping else ""
 
 
-def _listed(names: Sequence[str], word: str) -> str:
-    return f" {word} ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+def _sentences(*texts: str) -> str:
+    return Listed.of(filter(None, texts), " ")

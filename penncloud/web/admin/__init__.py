@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
@@ -47,7 +48,7 @@ _ERRORS: Final = {
 
 
 def mount(app: Application, context: WebContext) -> None:
-    context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
+    context.navigation.add(tr("Admin"), "/admin", icon="admin", admin_only=True)
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
     _mount_machines(get, post, context)
@@ -83,6 +84,7 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/audit.csv")(audit.download)
     get("/admin/settings")(settings.show)
     post("/admin/settings")(settings.save)
+    post("/admin/settings/language")(settings.save_language)
     post("/admin/settings/meetings")(settings.save_meeting_service)
 
     users = UserPages(context)

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr
 from penncloud.services.cluster.machine_invitations import (
     MachineInvitations,
     NewInvitation,
     NotInvited,
 )
-from penncloud.web.admin._layout import AdminPages
+from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
-from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
 
 class AddMachinePages(AdminPages):
     tab = "servers"
-    done = {"revoke": "Invitation revoked."}
+    done = {"revoke": tr("Invitation revoked.")}
 
     @property
     def _invitations(self) -> MachineInvitations:
@@ -28,7 +28,7 @@ class AddMachinePages(AdminPages):
         try:
             found, obstacle = await self._invitations.list(), ""
         except NotInvited as error:
-            found, obstacle = None, _sentence(error)
+            found, obstacle = None, without_backticks(error)
         return self._page(
             request,
             "add_machine",
@@ -44,16 +44,12 @@ class AddMachinePages(AdminPages):
         try:
             made = await self._invitations.create(request.login.name, password=password)
         except NotInvited as error:
-            return await self.show(request, _sentence(error))
+            return await self.show(request, without_backticks(error))
         return await self.show(request, made=made)
 
     async def revoke(self, request: WebRequest) -> bytes:
         try:
             await self._invitations.revoke(request.login.name, request.form().text("id"))
         except NotInvited as error:
-            return await self.show(request, _sentence(error))
+            return await self.show(request, without_backticks(error))
         return see_other(request, "/admin/add-machine?done=revoke")
-
-
-def _sentence(error: NotInvited) -> str:
-    return sentence(error).replace("`", "")

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
@@ -19,11 +20,11 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
-    "create": "Address created.",
-    "save": "Address saved.",
-    "delete": "Address deleted.",
+    "create": tr("Address created."),
+    "save": tr("Address saved."),
+    "delete": tr("Address deleted."),
 }
-_GROUP_DONE: Final = {"save": "Group saved.", "delete": "Group deleted."}
+_GROUP_DONE: Final = {"save": tr("Group saved."), "delete": tr("Group deleted.")}
 _REFUSALS: Final = (
     BadName,
     NameTaken,
@@ -87,7 +88,7 @@ class AddressPages(AdminPages):
         action = form.text("action")
         name, typed_members = form.text("name"), form.text("members", "")
         if kind not in ("group", "alias") or action not in _DONE:
-            raise WebError(404, "There is no page at this address.")
+            raise WebError(404, tr("There is no page at this address."))
         name = self._user_name(name) if kind == "group" else bare_address(name)
         domains = self._context.cluster.domains
         try:
@@ -127,11 +128,16 @@ class AddressPages(AdminPages):
     def _title(self, alias: Alias) -> str:
         """Return the text that the page shows for an alias."""
         domains = self._context.cluster.domains
-        local = "All other addresses" if alias.local == CATCH_ALL else alias.local
-        if alias.domain or len(domains) == 1:
-            domain = alias.domain or domains[0]
-            return f"{local} in {domain}" if alias.local == CATCH_ALL else f"{local}@{domain}"
-        return f"{local} in all domains"
+        domain = alias.domain or (domains[0] if len(domains) == 1 else "")
+        if alias.local != CATCH_ALL:
+            return (
+                f"{alias.local}@{domain}"
+                if domain
+                else tr("{name} in all domains", name=alias.local)
+            )
+        if domain:
+            return tr("All other addresses in {domain}", domain=domain)
+        return tr("All other addresses in all domains")
 
 
 def _starts(request: WebRequest) -> dict[str, str]:

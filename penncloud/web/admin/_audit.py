@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AUDIT_KINDS, AuditKind
 from penncloud.web.admin._layout import CSV, AdminPages
 from penncloud.web.core.application import send_download
@@ -17,7 +18,7 @@ class AuditPages(AdminPages):
     async def show(self, request: WebRequest) -> bytes:
         older, kind = request.query.text("older", ""), _kind(request)
         if not older.isascii() or len(older) > 100:
-            raise WebError(400, "Invalid page address.")
+            raise WebError(400, tr("Invalid page address."))
         page = await self._cloud.audit.page(older, ENTRIES_PER_PAGE, kind)
         return self._page(request, "audit", page=page, kind=kind, pending=self._cloud.audit.pending)
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import shlex
+import unicodedata
 from typing import Any, Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.plan import HOURS, BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.plans import NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
+from penncloud.services.backups.plan.state import advice_message, unconfirmed_message
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
@@ -18,11 +21,11 @@ from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
-    "saved": "Plan saved.",
-    "pause": "Automatic backups are paused.",
-    "resume": "Automatic backups continue.",
-    "remove": "Automatic backups have ended. The backups are still in their target.",
-    "test-key": "This is the right recovery key.",
+    "saved": tr("Plan saved."),
+    "pause": tr("Automatic backups are paused."),
+    "resume": tr("Automatic backups continue."),
+    "remove": tr("Automatic backups have ended. The backups are still in their target."),
+    "test-key": tr("This is the right recovery key."),
 }
 _TEXTS: Final = ("target", "machine", "at", "zone")
 _NUMBERS: Final = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly", "check_days")
@@ -53,6 +56,8 @@ class BackupPages(AdminPages):
             "backups",
             problem,
             status=status,
+            advice=advice_message(status.advice),
+            unconfirmed=unconfirmed_message(status.unconfirmed),
             values=values,
             is_entered=is_entered,
             machines=sorted({*machines, plan.machine} - {""}),
@@ -100,10 +105,10 @@ class BackupPages(AdminPages):
                 case "test-key":
                     if not await plans.is_key(RecoveryKey.parse(request.form().text("key"))):
                         return await self.show(
-                            request, "This is the recovery key of other backups."
+                            request, tr("This is the recovery key of other backups.")
                         )
                 case _:
-                    raise WebError(404, "There is no such action.")
+                    raise WebError(404, tr("There is no such action."))
         except (NoPlan, BadKey) as error:
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/backups?done={action}")
@@ -114,11 +119,11 @@ def _read_plan(form: Form, *, is_paused: bool) -> Plan:
     values: dict[str, Any] = {name: text for name in _TEXTS if (text := form.text(name, ""))}
     for name in _NUMBERS:
         if form.all(name):
-            values[name] = parse_number(form.text(name).strip())
+            values[name] = parse_number(unicodedata.normalize("NFKC", form.text(name)).strip())
             if values[name] is None:
-                raise BadPlan(f"“{form.text(name)}” is not a whole number")
+                raise BadPlan(tr("“{text}” is not a whole number", text=form.text(name)))
     values["every"] = form.text("every", "day")
     if values["every"] not in HOURS:
-        raise WebError(400, "Invalid request.")
+        raise WebError(400, tr("Invalid request."))
     values.setdefault("target", "")
     return Plan(paused=is_paused, **values)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from penncloud.platform.i18n import message_of, tr, trn
 from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
     ACTIONS,
@@ -35,30 +36,23 @@ from penncloud.web.core.request import WebRequest
 CELLS_PER_PAGE: Final = 50
 
 _ROLES: Final = {
-    "lb": "Load balancer",
-    "http": "Frontend",
-    "smtp": "Mail server",
-    "imap": "IMAP server",
-    "coordinator": "Coordinator",
-    "storage": "Storage server",
-    "agent": "Agent",
+    "lb": tr("Load balancer"),
+    "http": tr("Frontend"),
+    "smtp": tr("Mail server"),
+    "imap": tr("IMAP server"),
+    "coordinator": tr("Coordinator"),
+    "storage": tr("Storage server"),
+    "agent": tr("Agent"),
 }
 # Colour and text.
 _STATES: Final = {
-    "live": ("good", "Running"),
-    "suspected": ("warn", "Not responding"),
-    "dead": ("bad", "Offline"),
-    "drained": ("off", "Drained"),
-    "stopped": ("off", "Stopped"),
+    "live": ("good", tr("Running")),
+    "suspected": ("warn", tr("Not responding")),
+    "dead": ("bad", tr("Offline")),
+    "drained": ("off", tr("Drained")),
+    "stopped": ("off", tr("Stopped")),
 }
 _TABLET_TONES: Final = {"ok": "good", "degraded": "warn", "damaged": "bad", "unavailable": "bad"}
-_DONE: Final = {
-    "start": "Started",
-    "stop": "Stopped",
-    "restart": "Restarted",
-    "enable": "Enabled",
-    "disable": "Disabled",
-}
 
 
 class ClusterPages(AdminPages):
@@ -94,11 +88,11 @@ class ClusterPages(AdminPages):
         try:
             cursor = Cursor.parse(at)
         except BadAddress as error:
-            raise WebError(400, str(error)) from error
+            raise WebError(400, message_of(error)) from error
         try:
             prefix = parse_prefix(typed)
         except BadAddress as error:
-            return self._page(request, "cells", str(error), prefix=typed)
+            return self._page(request, "cells", message_of(error), prefix=typed)
         servers = await self._context.administration.server_ids()
         page = await self._context.cells.page(cursor, prefix, CELLS_PER_PAGE, servers)
         return self._page(
@@ -118,11 +112,11 @@ class ClusterPages(AdminPages):
             col = decode_name(request.query.text("col"))
             cell = await self._context.cells.read(row, col)
         except BadAddress as error:
-            raise WebError(400, str(error)) from error
+            raise WebError(400, message_of(error)) from error
         except InvalidRequest as error:
-            raise WebError(400, "Invalid cell address.") from error
+            raise WebError(400, tr("Invalid cell address.")) from error
         if cell is None:
-            raise WebError(404, "Cell not found.")
+            raise WebError(404, tr("Cell not found."))
         request.setHeader(b"content-type", b"application/octet-stream")
         request.setHeader(b"content-disposition", b'attachment; filename="value.bin"')
         return cell.value
@@ -151,10 +145,10 @@ class ClusterPages(AdminPages):
                 return see_other(request, f"/admin?done={wanted}&server={node_id}")
         except NotConfirmed:
             return await self.ask(
-                request, node_id, wanted, "The name does not match. Nothing was changed."
+                request, node_id, wanted, tr("The name does not match. Nothing was changed.")
             )
         except ActionFailed as error:
-            raise WebError(502, str(error)) from error
+            raise WebError(502, message_of(error)) from error
         # This frontend stops, so the response leads to another one.
         # The policy `form-action` forbids redirects of forms to other sites.
         request.setHeader(b"refresh", f"1; url={self._context.config.lb_url}".encode("ascii"))
@@ -163,16 +157,26 @@ class ClusterPages(AdminPages):
     def _status_text(self, overview: Overview) -> str:
         if not overview.stale:
             running = sum(server.state == "live" for server in overview.servers)
-            return f"{running} of {len(overview.servers)} servers are running."
-        reason = "no coordinator responds"
+            return trn(
+                "{count} of {total} servers are running.",
+                "{count} of {total} servers are running.",
+                running,
+                total=len(overview.servers),
+            )
+        reason = tr("no coordinator responds")
         if self._context.cluster.store.url:
-            reason = "the database does not respond"
-        return f"Stale: {reason}. Last update: {overview.age_s:.0f} seconds ago."
+            reason = tr("the database does not respond")
+        return trn(
+            "Stale: {reason}. Last update: {count} second ago.",
+            "Stale: {reason}. Last update: {count} seconds ago.",
+            round(overview.age_s),
+            reason=reason,
+        )
 
 
 def _action(text: str) -> Action:
     if text not in ACTIONS:
-        raise WebError(404, "There is no page at this address.")
+        raise WebError(404, tr("There is no page at this address."))
     return text
 
 
@@ -187,5 +191,11 @@ def workers_text(workers: Sequence[Worker]) -> str:
 
 def _done(request: WebRequest) -> str:
     """Return the confirmation of the action that redirected here, or an empty text."""
-    done = _DONE.get(request.query.text("done", ""))
-    return f"{done} {request.query.text('server', '')[:64]}." if done else ""
+    server = request.query.text("server", "")[:64]
+    return {
+        "start": tr("Started {server}.", server=server),
+        "stop": tr("Stopped {server}.", server=server),
+        "restart": tr("Restarted {server}.", server=server),
+        "enable": tr("Enabled {server}.", server=server),
+        "disable": tr("Disabled {server}.", server=server),
+    }.get(request.query.text("done", ""), "")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup, find_group
@@ -15,10 +16,10 @@ from penncloud.web.core.request import WebRequest
 
 PER_PAGE: Final = 200
 _DONE: Final = {
-    "start": "The deletion has started. It continues if you leave this page.",
-    "retry": "Trying again.",
-    "cancel": "Deletion cancelled.",
-    "release": "Name released.",
+    "start": tr("The deletion has started. It continues if you leave this page."),
+    "retry": tr("Trying again."),
+    "cancel": tr("Deletion cancelled."),
+    "release": tr("Name released."),
 }
 
 
@@ -49,7 +50,7 @@ class DeletionPages(AdminPages):
         cloud, name = self._cloud, self._user_name(name)
         is_group = await self._is_group(request, name)
         if not is_group and not await cloud.accounts.exists(name):
-            raise WebError(404, f"There is no account {name}.")
+            raise WebError(404, tr("There is no account {name}.", name=name))
         usage = await cloud.quotas.usage(name)
         return self._page(
             request,
@@ -69,9 +70,11 @@ class DeletionPages(AdminPages):
         heir = self._user_name(typed_heir)
         try:
             if self._user_name(form.text("confirm", "")) != name:
-                raise DeletionRefused(f"Type the name {name} to confirm.")
+                raise DeletionRefused(tr("Type the name {name} to confirm.", name=name))
             if typed_heir.strip() and not heir:
-                raise DeletionRefused(f"“{typed_heir}” is not the name of a user or group.")
+                raise DeletionRefused(
+                    tr("“{name}” is not the name of a user or group.", name=typed_heir)
+                )
             await self._start(request, name, heir)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
             return await self.confirm(request, name, sentence(error), typed_heir)
@@ -88,7 +91,7 @@ class DeletionPages(AdminPages):
                 case "release":
                     await deletions.release(name, actor=actor)
                 case _:
-                    raise WebError(404, "There is no page at this address.")
+                    raise WebError(404, tr("There is no page at this address."))
         except DeletionRefused as error:
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/deletions?done={action}")
@@ -100,5 +103,5 @@ class DeletionPages(AdminPages):
 
     async def _is_group(self, request: WebRequest, name: str) -> bool:
         if name == request.login.name:
-            raise WebError(409, "You cannot do this with your own account.")
+            raise WebError(409, tr("You cannot do this with your own account."))
         return await find_group(self._context.table, name) is not None

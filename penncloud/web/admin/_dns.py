@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import unicodedata
 from typing import Final
 
 from penncloud.platform.addresses import is_public
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.cluster import dns_calls as calls
 from penncloud.services.cluster.dns_report import (
@@ -17,9 +19,9 @@ from penncloud.services.cluster.dns_report import (
 )
 from penncloud.services.cluster.machine_invitations import MachineInvitations, NotInvited
 from penncloud.store.coordinator.machines import machine_of
-from penncloud.web.admin._layout import AdminPages
+from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 # After a refusal, the forms have these again. The key and the password never return to the browser.
@@ -29,11 +31,11 @@ _KEPT_FIELDS: Final = ("provider", "server", "ttl", "spf_includes", "machine", "
 class DnsPages(AdminPages):
     tab = "dns"
     done = {
-        "connect": "The cloud keeps its records.",
-        "replace": "The records are replaced.",
-        "addresses": "The addresses are saved.",
-        "disconnect": "The records stay as they are. Revoke the key at the provider.",
-        "stored": "The change is saved, but not in DNS yet.",
+        "connect": tr("The cloud keeps its records."),
+        "replace": tr("The records are replaced."),
+        "addresses": tr("The addresses are saved."),
+        "disconnect": tr("The records stay as they are. Revoke the key at the provider."),
+        "stored": tr("The change is saved, but not in DNS yet."),
     }
 
     async def show(self, request: WebRequest, problem: str = "", action: str = "") -> bytes:
@@ -60,11 +62,11 @@ class DnsPages(AdminPages):
     async def change(self, request: WebRequest, action: str) -> bytes:
         context, call = self._context, _read_call(request, action)
         if isinstance(call, calls.ReplaceDns) and not call.ids:
-            return await self.show(request, "Choose the records to replace.", action)
+            return await self.show(request, tr("Choose the records to replace."), action)
         try:
             answer = await calls.call_dns(context.environment, context.directory, call)
         except calls.DnsCallFailed as error:
-            return await self.show(request, sentence(error).replace("`", ""), action)
+            return await self.show(request, without_backticks(error), action)
         report = answer.report
         if answer.ticket:
             return self._page(
@@ -86,7 +88,8 @@ def _read_call(request: WebRequest, action: str) -> calls.DnsCall:
     password = form.text("password", "")
 
     def words(name: str) -> list[str]:
-        return form.text(name, "").replace(",", " ").split()
+        text = unicodedata.normalize("NFKC", form.text(name, ""))
+        return text.replace(",", " ").replace("、", " ").split()
 
     match action:
         case "preview":
@@ -103,4 +106,4 @@ def _read_call(request: WebRequest, action: str) -> calls.DnsCall:
             return calls.SetDnsAddresses(actor, password, form.text("machine"), words("addresses"))
         case "disconnect":
             return calls.DisconnectDns(actor, password)
-    raise WebError(404, "There is no page at this address.")
+    raise WebError(404, tr("There is no page at this address."))

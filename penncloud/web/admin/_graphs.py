@@ -7,7 +7,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Number, Size, tr, trc
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import DEFAULT_RANGE, RANGES, Figures, Range, Series
 from penncloud.store.table import StorageFailed, Unavailable
@@ -22,11 +22,17 @@ _DEADLINE_S: Final = 1.0
 
 
 def _count_text(count: float) -> str:
-    return f"{count:,.0f}"
+    return str(Number(count, has_commas=True))
 
 
 def _time_text(ms: float) -> str:
-    return f"{ms / 1000:.3g} s" if ms >= 999.5 else f"{ms:.{1 + (ms >= 1) + (ms >= 100)}g} ms"
+    digits = f"{ms / 1000:.3g}" if ms >= 999.5 else f"{ms:.{1 + (ms >= 1) + (ms >= 100)}g}"
+    number = Number(float(digits), len(digits.partition(".")[2]))
+    return (
+        tr("{seconds} s", seconds=number)
+        if ms >= 999.5
+        else tr("{milliseconds} ms", milliseconds=number)
+    )
 
 
 @frozen
@@ -59,42 +65,54 @@ class _Kind:
 
 
 _TRAFFIC: Final = (
-    _Kind("Requests", [Quantity("requests", "Requests", "in total")]),
+    _Kind(tr("Requests"), [Quantity("requests", tr("Requests"), tr("in total"))]),
     _Kind(
-        "Response time",
+        tr("Response time"),
         [
-            Quantity("median_ms", "Median time", "median", "first", _time_text),
-            Quantity("p95_ms", "95th percentile", "95th percentile", "second", _time_text),
+            Quantity("median_ms", tr("Median time"), tr("median"), "first", _time_text),
+            Quantity("p95_ms", tr("95th percentile"), tr("95th percentile"), "second", _time_text),
         ],
         is_count=False,
     ),
-    _Kind("Errors", [Quantity("errors", "Errors", "in total", "failure")]),
+    _Kind(tr("Errors"), [Quantity("errors", tr("Errors"), tr("in total"), "failure")]),
     _Kind(
-        "Mail",
+        tr("Mail"),
         [
-            Quantity("mail_received", "Mail received", "received"),
-            Quantity("mail_sent", "Mail sent", "sent", "second"),
-            Quantity("mail_undelivered", "Not delivered", "not delivered", "failure"),
+            Quantity(
+                "mail_received", tr("Mail received"), trc("after a number of mails", "received")
+            ),
+            Quantity(
+                "mail_sent", tr("Mail sent"), trc("after a number of mails", "sent"), "second"
+            ),
+            Quantity("mail_undelivered", tr("Not delivered"), tr("not delivered"), "failure"),
         ],
     ),
 )
 _STORAGE: Final = (
     _Kind(
-        "Stored data",
+        tr("Stored data"),
         [
             Quantity(
                 "data_bytes",
-                "Stored data",
-                "without copies",
+                tr("Stored data"),
+                tr("without copies"),
                 "first",
-                lambda size: size_text(int(size)),
+                lambda size: str(Size(int(size))),
             )
         ],
         is_count=False,
     ),
     _Kind(
-        "Fullest disk",
-        [Quantity("disk_percent", "Fullest disk", "used", "first", "{:.0f} %".format)],
+        tr("Fullest disk"),
+        [
+            Quantity(
+                "disk_percent",
+                tr("Fullest disk"),
+                trc("after a share of a disk", "used"),
+                "first",
+                "{:.0f} %".format,
+            )
+        ],
         is_count=False,
         top=100,
     ),
@@ -182,5 +200,5 @@ def _graph(kind: _Kind, series: Series) -> Graph:
         kind.is_count,
         (text(top), text(top / 2)),
         list(zip(kind.quantities, paths, strict=True)),
-        f"{kind.title}: at most {text(max(heights))}",
+        tr("{title}: at most {value}", title=kind.title, value=text(max(heights))),
     )

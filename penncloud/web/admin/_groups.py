@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.platform.i18n import tr
+from penncloud.platform.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
@@ -17,7 +18,7 @@ from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, members_page
 from penncloud.web.core.request import WebRequest
 
-_DONE: Final = {**DONE, "created": "Group created.", "settings": "Settings saved."}
+_DONE: Final = {**DONE, "created": tr("Group created."), "settings": tr("Settings saved.")}
 _REFUSALS: Final = (
     AmbiguousNames,
     BadAddress,
@@ -44,7 +45,7 @@ class GroupPages(AdminPages):
             group=group,
             members=await members_page(request, cloud.people, group),
             people=await cloud.people.get_many([*group.managers, *group.readers]),
-            quota=quota_text(group.quota),
+            quota=quota_message(group.quota),
             usage=await cloud.quotas.usage(group.name),
             entered=request.form() if problem else Form({}),
         )
@@ -61,7 +62,7 @@ class GroupPages(AdminPages):
                 case "settings":
                     await admin.update_group(actor, name, self._settings(form))
                 case _:
-                    raise WebError(404, "There is no page at this address.")
+                    raise WebError(404, tr("There is no page at this address."))
         except _REFUSALS as error:
             return await self.show(request, name, sentence(error))
         return see_other(request, f"/admin/groups/{name}?done={action}")

@@ -33,7 +33,9 @@ class _Entered:
 
     @property
     def options(self) -> ImportOptions:
-        groups = [each for each in re.split(r"[,;]", self.groups[:1000]) if each.strip()]
+        groups = [
+            each for each in re.split(r"[,;\uff0c\uff1b\u3001]", self.groups[:1000]) if each.strip()
+        ]
         return ImportOptions(
             groups,
             self.sends_mail,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.jobs.administration import DataStatus
 from penncloud.services.base.jobs.queue import NoSuchJob
 from penncloud.store.table import Unavailable
@@ -31,7 +32,7 @@ class JobPages(AdminPages):
             data=await self._data_status(),
             now=self._context.environment.now(),
             next=cursor,
-            done="A frontend tries it now." if request.query.text("done", "") else "",
+            done=tr("A frontend tries it now.") if request.query.text("done", "") else "",
         )
 
     async def retry(self, request: WebRequest) -> bytes:
@@ -43,7 +44,7 @@ class JobPages(AdminPages):
             else:
                 await jobs.retry_failing(request.login.name)
         except NoSuchJob:
-            return await self.show(request, "This job does not exist any more.")
+            return await self.show(request, tr("This job does not exist any more."))
         return see_other(request, "/admin/jobs?done=retry")
 
     async def _data_status(self) -> DataStatus | None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import Any, ClassVar, Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
 CSV: Final = "text/csv; charset=utf-8"
@@ -34,20 +37,35 @@ class _Section:
         return any(each.key == key for each in self.tabs)
 
 
+def without_backticks(error: Exception) -> str:
+    """Return an error that names commands as a sentence for the reader."""
+    return translate(sentence(error)).replace("`", "")
+
+
+@cache
 def _sections(*, has_tablets: bool) -> list[_Section]:
-    tablets = {"tablets": "Tablets"} if has_tablets else {}
+    tablets = {"tablets": tr("Tablets")} if has_tablets else {}
     titles = {
-        "Overview": {"overview": "Overview"},
-        "People": {
-            "users": "Users",
-            "groups": "Groups",
-            "addresses": "Addresses",
-            "rooms": "Rooms",
-            "links": "Links",
+        tr("Overview"): {"overview": tr("Overview")},
+        tr("People"): {
+            "users": tr("Users"),
+            "groups": tr("Groups"),
+            "addresses": tr("Addresses"),
+            "rooms": tr("Rooms"),
+            "links": tr("Links"),
         },
-        "Cloud": {"servers": "Servers", "dns": "DNS", "backups": "Backups", "settings": "Settings"},
-        "Activity": {"mail-queue": "Mail queue", "jobs": "Jobs", "audit": "Audit log"},
-        "Data": {**tablets, "cells": "Raw data"},
+        tr("Cloud"): {
+            "servers": tr("Servers"),
+            "dns": "DNS",
+            "backups": tr("Backups"),
+            "settings": tr("Settings"),
+        },
+        tr("Activity"): {
+            "mail-queue": tr("Mail queue"),
+            "jobs": tr("Jobs"),
+            "audit": tr("Audit log"),
+        },
+        tr("Data"): {**tablets, "cells": tr("Raw data")},
     }
     return [
         _Section(title, [_Tab(*each) for each in tabs.items()]) for title, tabs in titles.items()

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.public_links import LinkInfo, UnknownLink
 from penncloud.web.admin._layout import AdminPages
@@ -16,7 +17,7 @@ PER_PAGE: Final = 50
 
 
 class LinkPages(AdminPages):
-    done = {"revoke": "Link revoked."}
+    done = {"revoke": tr("Link revoked.")}
 
     async def show(self, request: WebRequest) -> bytes:
         """List all links. The argument `q` is an owner, or the address of a link."""

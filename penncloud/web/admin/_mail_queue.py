@@ -8,6 +8,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.administration import QUEUE_ACTIONS, QueueAction
 from penncloud.services.mail.message.headers import parse_headers
@@ -24,31 +25,6 @@ PER_PAGE: Final = 50
 _HEAD_BYTES: Final = 16 * 1024
 _ITEM_ID: Final = re.compile(r"[0-9a-f]{32}(\.\d{1,3})?")
 
-# Confirmations, after the number of messages.
-_DONE: Final = {
-    "retry": "will be sent now.",
-    "hold": "put on hold.",
-    "release": "released.",
-    "delete": "deleted.",
-}
-# Reasons of a delay, by the last two numbers of the enhanced status code (RFC 3463). The name of the
-# server comes first.
-_REASONS: Final = {
-    "1.8": "could not verify the sender.",
-    "2.1": "does not accept mail for this mailbox now.",
-    "2.2": "reports that the mailbox is full.",
-    "3.1": "has no free space.",
-    "3.2": "does not accept mail now.",
-    "4.1": "cannot be reached.",
-    "4.2": "closed the connection or did not respond in time.",
-    "4.3": "was not found because DNS did not respond.",
-    "4.5": "is overloaded.",
-    "5.0": "sent an invalid response.",
-    "5.3": "does not accept so many recipients at once.",
-    "7.5": "cannot be reached securely.",
-    "7.8": "did not accept the login.",
-}
-
 
 @frozen
 class _Row:
@@ -62,15 +38,15 @@ class MailQueuePages(AdminPages):
     tab = "mail-queue"
 
     async def change(self, request: WebRequest, action: str) -> bytes:
-        """Execute an action in `_DONE` on the selected messages."""
+        """Execute one of `QUEUE_ACTIONS` on the selected messages."""
         form = request.form()
         ids = form.all("id")
         if action not in QUEUE_ACTIONS:
-            raise WebError(404, "There is no page at this address.")
+            raise WebError(404, tr("There is no page at this address."))
         if not all(map(_ITEM_ID.fullmatch, ids)):
-            raise WebError(400, "Invalid message.")
+            raise WebError(400, tr("Invalid message."))
         if not ids:
-            return await self.show(request, "Select messages first.")
+            return await self.show(request, tr("Select messages first."))
         if action == "delete" and not form.text("confirmed", ""):
             return self._page(request, "delete_mail", ids=ids)
         notify = bool(form.text("notify", ""))
@@ -78,10 +54,18 @@ class MailQueuePages(AdminPages):
         results = await gather(self._change(each, action, user, notify=notify) for each in ids)
         problems = [each for each in results if each]
         if problems:
-            text = " ".join(sorted(set(problems)))
+            texts = sorted(set(problems))
             if len(ids) > 1:
-                text = f"{len(problems)} of {len(ids)} messages not changed. {text}"
-            return await self.show(request, text)
+                texts.insert(
+                    0,
+                    trn(
+                        "{count} of {total} messages not changed.",
+                        "{count} of {total} messages not changed.",
+                        len(problems),
+                        total=len(ids),
+                    ),
+                )
+            return await self.show(request, Listed.of(texts, " "))
         return see_other(request, f"/admin/mail-queue?done={action}&count={len(ids)}")
 
     async def _change(self, item_id: str, action: QueueAction, user: str, *, notify: bool) -> str:
@@ -99,7 +83,6 @@ class MailQueuePages(AdminPages):
         page = paging.page(await waiting.following(paging.after, PER_PAGE + 1), queue_position)
         total, has_more = await waiting.count()
         count = request.query.integer("count", 0, 0, 10_000)
-        done = _DONE.get(request.query.text("done", ""), "")
         return self._page(
             request,
             "mail_queue",
@@ -110,7 +93,7 @@ class MailQueuePages(AdminPages):
             has_more=has_more,
             now=self._context.environment.now(),
             next=page.after,
-            done=f"{count} {'message' if count == 1 else 'messages'} {done}" if done else "",
+            done=_confirmation(request.query.text("done", ""), count),
         )
 
     async def _row(self, item: Item) -> _Row:
@@ -125,7 +108,36 @@ class MailQueuePages(AdminPages):
         return _Row(item, subject, explain_delay(recipient), recipient.reply)
 
 
+def _confirmation(action: str, count: int) -> str:
+    return {
+        "retry": trn(
+            "{count} message will be sent now.", "{count} messages will be sent now.", count
+        ),
+        "hold": trn("{count} message put on hold.", "{count} messages put on hold.", count),
+        "release": trn("{count} message released.", "{count} messages released.", count),
+        "delete": trn("{count} message deleted.", "{count} messages deleted.", count),
+    }.get(action, "")
+
+
 def explain_delay(recipient: Recipient) -> str:
     """Describe in a sentence why the last attempt for this recipient has failed."""
-    reason = _REASONS.get(recipient.status.partition(".")[2], "asked to try again later.")
-    return f"{recipient.remote or 'The other server'} {reason}"
+    server = recipient.remote or tr("The other server")
+    # By the last two numbers of the enhanced status code (RFC 3463).
+    reasons = {
+        "1.8": tr("{server} could not verify the sender.", server=server),
+        "2.1": tr("{server} does not accept mail for this mailbox now.", server=server),
+        "2.2": tr("{server} reports that the mailbox is full.", server=server),
+        "3.1": tr("{server} has no free space.", server=server),
+        "3.2": tr("{server} does not accept mail now.", server=server),
+        "4.1": tr("{server} cannot be reached.", server=server),
+        "4.2": tr("{server} closed the connection or did not respond in time.", server=server),
+        "4.3": tr("{server} was not found because DNS did not respond.", server=server),
+        "4.5": tr("{server} is overloaded.", server=server),
+        "5.0": tr("{server} sent an invalid response.", server=server),
+        "5.3": tr("{server} does not accept so many recipients at once.", server=server),
+        "7.5": tr("{server} cannot be reached securely.", server=server),
+        "7.8": tr("{server} did not accept the login.", server=server),
+    }
+    return reasons.get(recipient.status.partition(".")[2]) or tr(
+        "{server} asked to try again later.", server=server
+    )

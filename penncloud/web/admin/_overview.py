@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, ClassVar, Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import Health, NoSuchWarning
@@ -22,14 +23,17 @@ _CHANGE_PATIENCE_S: Final = 5.0
 
 
 class OverviewPages(ClusterPages):
-    done: ClassVar = {"accept": "The warning is accepted.", "reopen": "The warning counts again."}
+    done: ClassVar = {
+        "accept": tr("The warning is accepted."),
+        "reopen": tr("The warning counts again."),
+    }
 
     @property
     def _health(self) -> Health:
         return self._cloud.feature(HealthFeature).health
 
     async def show(self, request: WebRequest) -> bytes:
-        state = both(self._health.status(PATIENCE_S), self._known_servers(request))
+        state = both(self._health.worded_status(PATIENCE_S), self._known_servers(request))
         (status, servers), graphs = await both(state, self._graphs(request))
         now = self._cloud.environment.now()
         releases = {name: x.text(now) for name, x in self._health.checks.releases().items()}
@@ -53,7 +57,7 @@ class OverviewPages(ClusterPages):
             elif action == "reopen":
                 await self._health.reopen(actor, id_)
             else:
-                raise WebError(404, "There is no page at this address.")
+                raise WebError(404, tr("There is no page at this address."))
         except NoSuchWarning:
             return see_other(request, "/admin")  # It has changed since the page was shown.
         return see_other(request, f"/admin?done={action}")

@@ -11,8 +11,13 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 from typing import Final
 
+from penncloud.platform.i18n.formats import date_text, first_weekday
+
 HEIGHT: Final = 100
 _HOUR_S: Final = 3600
+
+# By their skeletons, the formats for a reader without a region.
+_NEUTRAL_FORMATS: Final = {"E": "{0:%a}", "jm": "{0:%H:%M}", "MMMd": "{0:%b} {0.day}"}
 
 Values = Sequence[float | None]
 
@@ -58,14 +63,16 @@ def gaps(is_missing: Sequence[bool]) -> str:
 def time_labels(start: float, end: float, zone: tzinfo) -> list[tuple[float, str]]:
     """Return round times in a zone, each with its position in percent."""
     hours = (end - start) / _HOUR_S
-    step_hours, text = (24, "{0:%a}") if hours > 24 else (6 if hours > 6 else 1, "{0:%H:%M}")
+    step_hours, skeleton = (24, "E") if hours > 24 else (6 if hours > 6 else 1, "jm")
     at = datetime.fromtimestamp(start, zone).replace(hour=0, minute=0, second=0)
     if hours > 7 * 24:
-        at, step_hours, text = at - timedelta(days=at.weekday()), 7 * 24, "{0:%b} {0.day}"
+        at -= timedelta(days=(at.weekday() - first_weekday()) % 7)
+        step_hours, skeleton = 7 * 24, "MMMd"
     labels = []
     while (percent := 100 * (at.timestamp() - start) / (end - start)) < 96:
         if percent > 4:
-            labels.append((round(percent, 1), text.format(at)))
+            text = date_text(at, skeleton) or _NEUTRAL_FORMATS[skeleton].format(at)
+            labels.append((round(percent, 1), text))
         at += timedelta(hours=step_hours)
     return labels
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.cluster.admin import Server
 
 
@@ -24,59 +25,79 @@ class Remedy:
     is_post: bool = False
 
 
-_BACK_UP: Final = Remedy("Back up now", "/admin/backups/run", "", is_post=True)
-_DNS: Final = Remedy("Open DNS", "/admin/dns", "")
+_BACK_UP: Final = Remedy(tr("Back up now"), "/admin/backups/run", "", is_post=True)
+_DNS: Final = Remedy(tr("Open DNS"), "/admin/dns", "")
 # By a part of the advice. The first that is found counts.
 _REMEDIES: Final = {
     "`penncloud node invite`": Remedy(
-        "Add a machine", "/admin/add-machine", "add machines, or accept this and keep backups"
+        tr("Add a machine"),
+        "/admin/add-machine",
+        tr("add machines, or accept this and keep backups"),
     ),
     "`penncloud job retry`": Remedy(
-        "Try again", "/admin/jobs/retry", "remove the cause, then try the jobs again", is_post=True
+        tr("Try again"),
+        "/admin/jobs/retry",
+        tr("remove the cause, then try the jobs again"),
+        is_post=True,
     ),
     "`penncloud job list`": Remedy(
-        "Show the jobs", "/admin/jobs", "check that frontends and mail servers are running"
+        tr("Show the jobs"), "/admin/jobs", tr("check that frontends and mail servers are running")
     ),
     "`penncloud mail queue`": Remedy(
-        "Show the queue",
+        tr("Show the queue"),
         "/admin/mail-queue",
-        "if all domains fail, check that port 25 is open to the outside, or set `smart_host` in [smtp]",
+        tr(
+            "if all domains fail, check that port 25 is open to the outside, or set `smart_host` "
+            "in [smtp]"
+        ),
     ),
     "set up automatic backups": Remedy(
-        "Set up backups", "/admin/backups", "turn on automatic backups"
+        tr("Set up backups"), "/admin/backups", tr("turn on automatic backups")
     ),
     "`penncloud backup-plan set`": Remedy(
-        "Change the plan", "/admin/backups", "choose another machine or target"
+        tr("Change the plan"), "/admin/backups", tr("choose another machine or target")
     ),
-    "`penncloud backup-plan show`": evolve(_BACK_UP, advice="the page Backups tells why"),
-    "`penncloud backup-plan run": evolve(_BACK_UP, advice="correct the clocks, and make a backup"),
-    "then back up now": evolve(_BACK_UP, advice="check the disk or bucket, then store all anew"),
+    "`penncloud backup-plan show`": evolve(_BACK_UP, advice=tr("the page Backups tells why")),
+    "`penncloud backup-plan run": evolve(
+        _BACK_UP, advice=tr("correct the clocks, and make a backup")
+    ),
+    "then back up now": evolve(
+        _BACK_UP, advice=tr("check the disk or bucket, then store all anew")
+    ),
     "`penncloud backup-plan resume`": Remedy(
-        "Resume backups", "/admin/backups/resume", "", is_post=True
+        tr("Resume backups"), "/admin/backups/resume", "", is_post=True
     ),
     "`penncloud dns connect`": evolve(
-        _DNS, advice="the cloud tries again; if the key has changed, enter the new one"
+        _DNS, advice=tr("the cloud tries again; if the key has changed, enter the new one")
     ),
-    "`penncloud dns replace`": evolve(_DNS, advice="choose the records that the cloud may replace"),
-    "check the rights of the key": evolve(_DNS, advice="check the rights of the key"),
+    "`penncloud dns replace`": evolve(
+        _DNS, advice=tr("choose the records that the cloud may replace")
+    ),
+    "check the rights of the key": evolve(_DNS, advice=tr("check the rights of the key")),
     "`penncloud dns status`, and check": evolve(
         _DNS,
-        advice="check that the internet asks the DNS provider for the domain, or let it reach port 80",
+        advice=tr(
+            "check that the internet asks the DNS provider for the domain, or let it reach port 80"
+        ),
     ),
     "`penncloud dns status`": _DNS,
     "`penncloud dns address ": evolve(
         _DNS,
-        advice="forward the cloud's ports from a public address, and publish that in DNS. A cloud for one"
-        " network needs neither",
+        advice=tr(
+            "forward the cloud's ports from a public address, and publish that in DNS. A cloud "
+            "for one network needs neither"
+        ),
     ),
     "network of the storage servers": Remedy(
-        "Show the tablets",
+        tr("Show the tablets"),
         "/admin/tablets",
-        "check the disks and the network of the storage servers",
+        tr("check the disks and the network of the storage servers"),
     ),
-    "`penncloud group create ": Remedy("Open Groups", "/admin/groups", "create the group"),
+    "`penncloud group create ": Remedy(tr("Open Groups"), "/admin/groups", tr("create the group")),
     "`penncloud user passwd NAME`": Remedy(
-        "Open Users", "/admin/users", "create a link with which one of them chooses a password"
+        tr("Open Users"),
+        "/admin/users",
+        tr("create a link with which one of them chooses a password"),
     ),
 }
 _START: Final = re.compile(r"`penncloud node start (\S+)`")
@@ -92,10 +113,13 @@ def remedy_for(advice: str, servers: Sequence[Server], user: str) -> Remedy | No
         return _start([x for x in servers if x.role == "storage" and x.state == "dead"])
     if found := _PASSWORD.search(advice):
         if found[1] == user:
-            return Remedy("Change password", "/account#password", "")
-        return Remedy("Reset password", f"/admin/users/{found[1]}", "")
+            return Remedy(tr("Change password"), "/account#password", "")
+        return Remedy(tr("Reset password"), f"/admin/users/{found[1]}", "")
     if found := _RECORDS.search(advice):
-        text = f"let the cloud keep its records, or add by hand those that {found[0]} lists"
+        text = tr(
+            "let the cloud keep its records, or add by hand those that {command} lists",
+            command=found[0],
+        )
         return evolve(_DNS, advice=text)
     return next((remedy for part, remedy in _REMEDIES.items() if part in advice), None)
 
@@ -103,10 +127,20 @@ def remedy_for(advice: str, servers: Sequence[Server], user: str) -> Remedy | No
 def _start(servers: Sequence[Server]) -> Remedy | None:
     """Only an agent can start a server. A restart interrupts its work, so it is confirmed on a page."""
     for server in (each for each in servers if each.agent):
-        url, log = f"/admin/servers/{server.id}", f"check its log on {server.host}"
+        url = f"/admin/servers/{server.id}"
         if "start" in server.actions:
-            advice = f"start {server.id}; if it fails again, {log}"
-            return Remedy(f"Start {server.id}", f"{url}/start", advice, is_post=True)
+            advice = tr(
+                "start {server}; if it fails again, check its log on {host}",
+                server=server.id,
+                host=server.host,
+            )
+            return Remedy(
+                tr("Start {server}", server=server.id), f"{url}/start", advice, is_post=True
+            )
         if "restart" in server.actions:
-            return Remedy(f"Restart {server.id}", f"{url}/restart", f"restart it, or {log}")
+            return Remedy(
+                tr("Restart {server}", server=server.id),
+                f"{url}/restart",
+                tr("restart it, or check its log on {host}", host=server.host),
+            )
     return None

@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
-_DONE: Final = {"create": "Created.", "save": "Saved.", "delete": "Deleted with its bookings."}
+_DONE: Final = {
+    "create": tr("Created."),
+    "save": tr("Saved."),
+    "delete": tr("Deleted with its bookings."),
+}
 
 
 class RoomPages(AdminPages):
@@ -25,7 +30,7 @@ class RoomPages(AdminPages):
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         if action not in _DONE:
-            raise WebError(404, "There is no page at this address.")
+            raise WebError(404, tr("There is no page at this address."))
         form, rooms, actor = request.form(), self._cloud.scheduling.rooms, request.login.name
         entered = {key: form.text(key, "") for key in ("name", "title", "description", "kind")}
         name = entered["name"].strip().lower()

@@ -5,17 +5,21 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n.catalogues import ENGLISH, languages
+from penncloud.platform.i18n.locales import names_of
+from penncloud.platform.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
 from penncloud.services.identity.meeting_address import BadMeetingService
+from penncloud.services.identity.profiles import BadProfile
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
-_DONE: Final = {"saved": "Settings saved."}
+_DONE: Final = {"saved": tr("Settings saved.")}
 
 
 class SettingsPages(AdminPages):
@@ -28,7 +32,7 @@ class SettingsPages(AdminPages):
         quota = stored.default_quota_bytes
         values = {
             "sign_up": stored.sign_up or "",
-            "quota": "" if quota is None else quota_text(quota),
+            "quota": "" if quota is None else quota_message(quota),
             "meeting_service": stored.meeting_service,
         }
         if problem:
@@ -36,13 +40,22 @@ class SettingsPages(AdminPages):
         report = None
         with suppress(Unavailable):  # The form does not need the coordinators.
             report = await self._cloud.feature(ClusterFeature).configuration()
-        return self._page(request, "settings", problem, settings=settings, report=report, **values)
+        return self._page(
+            request,
+            "settings",
+            problem,
+            settings=settings,
+            report=report,
+            default_language=stored.language or ENGLISH,
+            language_names={each: names_of(each)[0] for each in languages()},
+            **values,
+        )
 
     async def save(self, request: WebRequest) -> bytes:
         form = request.form()
         mode = next((each for each in SIGN_UP_MODES if each == form.text("sign_up")), None)
         if mode is None and form.text("sign_up"):
-            raise WebError(400, "Invalid request.")
+            raise WebError(400, tr("Invalid request."))
         try:
             quota = parse_quota(form.text("quota").strip() or "default")
         except BadSize as error:
@@ -52,10 +65,18 @@ class SettingsPages(AdminPages):
         )
         return see_other(request, "/admin/settings?done=saved")
 
+    async def save_language(self, request: WebRequest) -> bytes:
+        language = request.form().text("language")
+        try:
+            await self._cloud.settings.change(request.login.name, language=language)
+        except BadProfile as error:
+            return await self.show(request, sentence(error))
+        return see_other(request, "/admin/settings?done=saved")
+
     async def save_meeting_service(self, request: WebRequest) -> bytes:
         typed = request.form().text("meeting_service")
         try:
             await self._cloud.settings.change(request.login.name, meeting_service=typed)
         except BadMeetingService as error:
-            return await self.show(request, str(error))
+            return await self.show(request, message_of(error))
         return see_other(request, "/admin/settings?done=saved")

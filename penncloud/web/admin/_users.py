@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.platform.i18n import Listed, message_of, tr
+from penncloud.platform.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import (
@@ -28,16 +29,16 @@ MAX_NATURAL: Final = 500
 # Words of the directory that a search reads for each typed word.
 MAX_FOUND: Final = 250
 _DONE: Final = {
-    "created": "Account created.",
-    "created-common": f"Account created. {COMMON_WARNING}",
-    "disable": "Account disabled. The user has been logged out.",
-    "enable": "Account enabled.",
-    "promote": "The user is now an administrator.",
-    "demote": "The user is no longer an administrator.",
-    "quota": "Quota saved.",
-    "groups": "Groups saved.",
-    "reset-two-factor": "Two-factor authentication is off for this user.",
-    "revoked": "Invitation deleted.",
+    "created": tr("Account created."),
+    "created-common": Listed.of((tr("Account created."), COMMON_WARNING), " "),
+    "disable": tr("Account disabled. The user has been logged out."),
+    "enable": tr("Account enabled."),
+    "promote": tr("The user is now an administrator."),
+    "demote": tr("The user is no longer an administrator."),
+    "quota": tr("Quota saved."),
+    "groups": tr("Groups saved."),
+    "reset-two-factor": tr("Two-factor authentication is off for this user."),
+    "revoked": tr("Invitation deleted."),
 }
 
 
@@ -104,7 +105,7 @@ class UserPages(AdminPages):
                 request.login.name, name, form.text("password", ""), form.text("full_name", "")
             )
         except (BadName, BadPassword, NameTaken) as error:
-            return await self.new(request, name=name, problem=str(error))
+            return await self.new(request, name=name, problem=message_of(error))
         except BadProfile as error:
             return await self.new(request, name=name, problem=sentence(error))
         done = "created-common" if password_warning(form.text("password", "")) else "created"
@@ -134,7 +135,7 @@ class UserPages(AdminPages):
             "user",
             problem,
             link=link,
-            quota=request.form().text("quota") if problem else quota_text(user.account.quota),
+            quota=request.form().text("quota") if problem else quota_message(user.account.quota),
             account=user.account,
             who=user.person,
             last_login=user.last_login,
@@ -162,9 +163,9 @@ class UserPages(AdminPages):
                     await admin.turn_off_two_factor(actor, name)
                 case "revoke":
                     report = (await admin.revoke(actor, name)).sentences(name)
-                    return await self.user(request, name, done=" ".join(report))
+                    return await self.user(request, name, done=Listed.of(report, " "))
                 case _:
-                    raise WebError(404, "There is no page at this address.")
+                    raise WebError(404, tr("There is no page at this address."))
         except BadSize as error:
             return await self.user(request, name, sentence(error))
         return see_other(request, f"/admin/users/{name}?done={action}")

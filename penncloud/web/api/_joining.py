@@ -16,6 +16,7 @@ from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.cloud_settings import Settings, SignUp
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.services.identity.meeting_address import BadMeetingService
+from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
@@ -48,6 +49,7 @@ class SettingsChange(Body, frozen=True):
     sign_up: SignUp | UnsetType | None = UNSET
     default_quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
     meeting_service: str | UnsetType | None = UNSET
+    language: str | UnsetType | None = UNSET
 
 
 class AuditRecord(msgspec.Struct):
@@ -91,7 +93,7 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
 
 @api.route("GET", "/settings")
 async def get_settings(call: Call) -> Settings:
-    """Return the settings that replace `sign_up` and `quota_gb`, and the meeting service."""
+    """Return the settings that replace `sign_up` and `quota_gb`, the meeting service and the language."""
     return await call.cloud.settings.stored()
 
 
@@ -102,10 +104,14 @@ async def get_configuration(call: Call) -> ConfigurationReport:
 
 
 @api.route(
-    "PATCH", "/settings", UPGRADE_PENDING, Refusal(409, "bad_meeting_service", BadMeetingService)
+    "PATCH",
+    "/settings",
+    UPGRADE_PENDING,
+    Refusal(409, "bad_meeting_service", BadMeetingService),
+    Refusal(409, "bad_language", BadProfile),
 )
 async def change_settings(call: Call, body: SettingsChange) -> Settings:
-    """Change who can sign up, the default quota, or the meeting service."""
+    """Change who can sign up, the default quota, the meeting service or the default language."""
     given: Any = {
         key: each for key, each in msgspec.structs.asdict(body).items() if each is not UNSET
     }

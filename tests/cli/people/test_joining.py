@@ -45,6 +45,12 @@ class JoiningCommandTests(CommandCase):
             output = self.command(0, f"user import {path} --dry-run --skip-guests {option}")
             self.assertIn("Line 2: skipped as a guest.", output)
 
+    def test_default_language(self):
+        self.command(0, "settings --language Deutsch")
+        self.command(1, "settings --language xx")
+        self.assertIn("language: de\n", self.command(0, "settings"))
+        self.assertIn("language: default", self.command(0, "settings --language default"))
+
     def test_meeting_service(self):
         self.command(0, "settings --meeting-service meet.example.org/")
         self.command(1, "settings --meeting-service meet.example.org/standup")

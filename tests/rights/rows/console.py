@@ -58,6 +58,7 @@ PEOPLE = [
     only("POST /admin/links/revoke link=$link"),
     only("POST /admin/settings sign_up=open&quota=1GB"),
     only("POST /admin/settings/meetings meeting_service=calls.test"),
+    only("POST /admin/settings/language language=de"),
 ]
 PEOPLE_API = [
     only(f"GET {V1}/(users|users/newcomer|users/newcomer/tokens|groups|groups/lab|deletions)"),

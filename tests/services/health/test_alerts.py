@@ -10,6 +10,8 @@ from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.config import Cluster, Http
+from penncloud.platform.i18n import NEUTRAL, Locale
+from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind
@@ -121,6 +123,21 @@ class AlertTests(AlertCase):
         self.advance(HOUR_S)
         self.assertEqual(self.told(), ["Warning: imap-1, archive", "Resolved: imap-1"])
         self.assertEqual(self.inbox("ada"), [])
+
+    def test_each_administrator_is_told_in_their_language(self):
+        async def locale_of(_, user):
+            return Locale(PSEUDO) if user == "ada" else NEUTRAL
+
+        self.patch(type(self.cloud.locales), "of", locale_of)
+        self.do(self.cloud.user_admin.set_administrator("admin", "ada", True))
+        for down in (["imap-1"], []):
+            self.set_down(*down)
+            self.advance(10 * MINUTE_S)
+        self.assertEqual(self.told(), ["Warning: imap-1", "Resolved: imap-1"])
+        begun, ended = self.inbox("ada")
+        self.assertIn("⟦Warning", begun["subject"])
+        self.assertIn("⟦run `penncloud node start", begun.get_content())
+        self.assertIn("⟦dead for", ended.get_content())
 
     def test_a_restart_is_not_told(self):
         for _ in range(10):

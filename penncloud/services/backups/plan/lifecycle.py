@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-KEEPS_VERSIONS: Final = (
-    "The bucket keeps versions, so removing backups frees no space without a lifecycle rule. Make sure that"
-    " it has one that deletes noncurrent versions, for example after 30 days, and expired delete markers."
+from penncloud.platform.i18n import tr
+
+KEEPS_VERSIONS: Final = tr(
+    "The bucket keeps versions, so removing backups frees no space without a lifecycle "
+    "rule. Make sure that it has one that deletes noncurrent versions, for example after "
+    "30 days, and expired delete markers."
 )
-EXPIRES_OBJECTS: Final = (
-    "A lifecycle rule of the bucket will delete current objects. That destroys new backups too, because they"
-    " share files with old ones. Let the rule delete only noncurrent versions."
+EXPIRES_OBJECTS: Final = tr(
+    "A lifecycle rule of the bucket will delete current objects. That destroys new "
+    "backups too, because they share files with old ones. Let the rule delete only "
+    "noncurrent versions."
 )
 
 

@@ -14,7 +14,12 @@ from msgspec.structs import replace
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.plan.plan import is_bucket, names_to_remove, parse_target
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
-from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, StoredPlan
+from penncloud.services.backups.plan.state import (
+    HOW_TO_CONFIRM,
+    KEPT_AS_BEFORE,
+    LACKING,
+    StoredPlan,
+)
 from penncloud.store.client.bucket_url import BucketUrl
 
 
@@ -117,10 +122,10 @@ class Permission:
         """Say what waits for a confirmation. `withheld` are the configuration's keys that need one."""
         texts = []
         if withheld and not self.may_save_secrets:
-            texts.append(f"the backups lack {', '.join(withheld)}")
+            texts.append(LACKING + ", ".join(withheld))
         if self.confirmed and self.is_key_confirmed:
             plan, confirmed = self.stored.plan, self.confirmed.plan
             counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
             if any(getattr(plan, each) < getattr(confirmed, each) for each in counts):
-                texts.append("as many backups are kept as before")
+                texts.append(str(KEPT_AS_BEFORE))
         return tuple(texts)

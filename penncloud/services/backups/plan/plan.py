@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, time, timedelta
 from typing import Annotated, Final, Literal, get_args
@@ -11,6 +12,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import msgspec
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr
 from penncloud.store.client.bucket_url import BucketUrl
 
 NAME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
@@ -66,13 +68,15 @@ def parse_target(text: str) -> str:
         or re.match(r"(?i)\s*s3:(?!//)", text)
         or (address and address[1].lower() != "s3")
     ):
-        raise BadPlan("the target must be a directory, or a bucket in the form s3://BUCKET/PREFIX")
+        raise BadPlan(
+            tr("the target must be a directory, or a bucket in the form s3://BUCKET/PREFIX")
+        )
     if address is None:
         return text
     try:
         BucketUrl.parse(url := f"s3://{address[2]}")
     except ValueError as error:
-        raise BadPlan(f"the address of the bucket is invalid: {error}") from error
+        raise BadPlan(tr("the address of the bucket is invalid: {reason}", reason=error)) from error
     return url
 
 
@@ -83,34 +87,62 @@ def checked_plan(plan: Plan) -> Plan:
     except ConfigurationError as error:
         raise BadPlan(str(error)) from error
     if len(target) > _MAX_TARGET_CHARACTERS or not target.isprintable():
-        raise BadPlan("the target is too long, or has invisible characters")
+        raise BadPlan(tr("the target is too long, or has invisible characters"))
     if not is_bucket(target):
         if not target.startswith("/"):
-            raise BadPlan("the path of the directory must begin with /, such as /mnt/backup")
+            raise BadPlan(tr("the path of the directory must begin with /, such as /mnt/backup"))
         target = target.rstrip("/") or "/"
     limits = {"latest": 1, "daily": 0, "weekly": 0, "monthly": 0}
     for kind, least in limits.items():
         if not least <= getattr(plan, f"keep_{kind}") <= MAX_KEPT:
-            raise BadPlan(
-                f"the number of {kind} backups to keep must be from {least} to {MAX_KEPT}"
-            )
+            raise BadPlan(_kept_refusal(kind, least))
     if not 0 <= plan.check_days <= MAX_CHECK_DAYS:
-        raise BadPlan(f"the days between two checks must be from 0 to {MAX_CHECK_DAYS}")
+        raise BadPlan(
+            tr("the days between two checks must be from 0 to {limit}", limit=MAX_CHECK_DAYS)
+        )
     try:
         ZoneInfo(plan.zone.strip())
     except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise BadPlan(f"“{plan.zone}” is not a time zone such as Europe/Berlin") from None
+        raise BadPlan(
+            tr("“{zone}” is not a time zone such as Europe/Berlin", zone=plan.zone)
+        ) from None
     return msgspec.structs.replace(
         plan, target=target, at=_parse_time(plan.at), zone=plan.zone.strip()
     )
 
 
+def _kept_refusal(kind: str, least: int) -> str:
+    return {
+        "latest": tr(
+            "the number of latest backups to keep must be from {least} to {limit}",
+            least=least,
+            limit=MAX_KEPT,
+        ),
+        "daily": tr(
+            "the number of daily backups to keep must be from {least} to {limit}",
+            least=least,
+            limit=MAX_KEPT,
+        ),
+        "weekly": tr(
+            "the number of weekly backups to keep must be from {least} to {limit}",
+            least=least,
+            limit=MAX_KEPT,
+        ),
+        "monthly": tr(
+            "the number of monthly backups to keep must be from {least} to {limit}",
+            least=least,
+            limit=MAX_KEPT,
+        ),
+    }[kind]
+
+
 def _parse_time(text: str) -> str:
     found = re.fullmatch(
-        r"(\d\d?)(?:[:.h]([0-5]\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?", text.strip().lower()
+        r"(\d\d?)(?:[:.h]([0-5]\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?",
+        unicodedata.normalize("NFKC", text).strip().lower(),
     )
     if found is None or int(found[1]) > (12 if found[3] else 23):
-        raise BadPlan(f"“{text}” is not a time of day such as 03:00")
+        raise BadPlan(tr("“{text}” is not a time of day such as 03:00", text=text))
     hour = int(found[1]) % 12 + 12 * (found[3] == "p") if found[3] else int(found[1])
     return f"{hour:02}:{int(found[2] or 0):02}"
 

@@ -17,6 +17,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.plan import BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.rows import HOLDERS, PLAN, STATE
@@ -39,7 +40,7 @@ _MAX_CREDENTIAL_CHARACTERS: Final = 500
 
 class NoPlan(PennCloudError):
     def __init__(self) -> None:
-        super().__init__("automatic backups are not set up")
+        super().__init__(tr("automatic backups are not set up"))
 
 
 class BackupStatus(msgspec.Struct, frozen=True):
@@ -130,7 +131,7 @@ class BackupPlans(BackupSetup):
         """
         plan = await self._with_machine(checked_plan(plan))
         credentials = credentials and _checked_credentials(credentials)
-        await self._common.migrations.require_upgrade("automatic backups")
+        await self._common.migrations.require_upgrade(tr("automatic backups"))
         fresh = RecoveryKey.generate(self._common.environment.entropy)
 
         def merged(cells: _Cells) -> StoredPlan:
@@ -144,7 +145,7 @@ class BackupPlans(BackupSetup):
                 return new if confirm else replace(new, secret=old.secret)
             # Until there is a backup, the right key for a target with older backups can be given.
             if _is_current(new, cells) and (secret == fresh.secret or cells.state.kept):
-                raise BadPlan("the backups in a target have one key: choose a new target, too")
+                raise BadPlan(tr("the backups in a target have one key: choose a new target, too"))
             return new
 
         confirmed = None
@@ -282,10 +283,12 @@ class BackupPlans(BackupSetup):
             return replace(plan, machine="")
         machines = await self.machines()
         if not machines:
-            raise BadPlan("no machine of this cloud has an agent, which makes the backups")
+            raise BadPlan(tr("no machine of this cloud has an agent, which makes the backups"))
         machine = plan.machine.strip().lower() or (machines[0] if len(machines) == 1 else "")
         if machine not in machines:
-            raise BadPlan(f"say which machine has the directory: {', '.join(machines)}")
+            raise BadPlan(
+                tr("say which machine has the directory: {machines}", machines=", ".join(machines))
+            )
         return replace(plan, machine=machine)
 
     async def _change_and_run(self, change: Callable[[_Cells], _Cells]) -> _Cells:
@@ -333,8 +336,8 @@ def _is_current(stored: StoredPlan, cells: _Cells) -> bool:
 def _checked_credentials(credentials: tuple[str, str]) -> tuple[str, str]:
     access_id, secret = (each.strip() for each in credentials)
     if bool(access_id) != bool(secret):
-        raise BadPlan("a bucket needs both the id of the access key and its secret")
+        raise BadPlan(tr("a bucket needs both the id of the access key and its secret"))
     both = access_id + secret
     if len(both) > _MAX_CREDENTIAL_CHARACTERS or not (both.isascii() and both.isprintable()):
-        raise BadPlan("the access key is too long, or has characters other than ASCII")
+        raise BadPlan(tr("the access key is too long, or has characters other than ASCII"))
     return access_id, secret

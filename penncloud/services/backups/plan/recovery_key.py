@@ -15,6 +15,7 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr
 
 _SECRET_BYTES: Final = 16
 FINGERPRINT_BYTES: Final = 32
@@ -60,11 +61,15 @@ class RecoveryKey:
         if len(found) == 1:
             return found.pop()
         if found:
-            raise BadKey("there are several recovery keys; give only one")
+            raise BadKey(tr("there are several recovery keys; give only one"))
         if len(typed) == _LENGTH:
-            raise BadKey("the recovery key has a typing error; compare it with the original")
+            raise BadKey(tr("the recovery key has a typing error; compare it with the original"))
         raise BadKey(
-            f"a recovery key has {_LENGTH} letters and digits in 8 groups, but this has {len(typed)}"
+            tr(
+                "a recovery key has {length} letters and digits in 8 groups, but this has {count}",
+                length=_LENGTH,
+                count=len(typed),
+            )
         )
 
     @classmethod

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
-from penncloud.services.backups.plan.lifecycle import EXPIRES_OBJECTS
+from penncloud.platform.i18n import Listed, Number, tr, trn
+from penncloud.services.backups.plan.lifecycle import EXPIRES_OBJECTS, KEEPS_VERSIONS
 from penncloud.services.backups.plan.plan import HOURS, Plan, next_time
 from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES, RecoveryKey
 from penncloud.services.base.findings import Finding, Level
@@ -15,10 +17,13 @@ from penncloud.services.base.findings import Finding, Level
 MAX_MANUAL_AGE_S: Final = 8 * 86400
 # A backup is overdue when two in a row were missed, and it has had this time to run.
 _GRACE_S: Final = 3600
-HOW_TO_CONFIRM: Final = (
+HOW_TO_CONFIRM: Final = tr(
     "run `penncloud backup-plan set TARGET --key-file -` on a machine of the cloud"
 )
-_SUBJECT: Final = "backups"
+# The texts in `State.unconfirmed`. Names follow the first.
+LACKING: Final = "the backups lack "
+KEPT_AS_BEFORE: Final = tr("as many backups are kept as before")
+_SUBJECT: Final = tr("backups")
 _URL: Final = "/admin/backups"
 
 
@@ -112,59 +117,91 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
         add(
             "bad",
             "check",
-            f"{state.check.name} is damaged: {state.check.problem}",
-            "check the disk or bucket, then back up now; that backup stores everything anew",
+            tr("{name} is damaged: {problem}", name=state.check.name, problem=state.check.problem),
+            tr("check the disk or bucket, then back up now; that backup stores everything anew"),
         )
     if state.latest is not None and state.latest.missing:
         add(
             "warn",
             "incomplete",
-            f"the latest lacks the contents of {state.latest.missing:,} files and mails",
-            "`penncloud backup TARGET --verify` lists them; restore them, or delete them permanently."
-            " Until then, no old backup is removed",
+            trn(
+                "the latest lacks the contents of {count} files and mails",
+                "the latest lacks the contents of {count} files and mails",
+                state.latest.missing,
+                count=Number(state.latest.missing, has_commas=True),
+            ),
+            tr(
+                "`penncloud backup TARGET --verify` lists them; restore them, or delete them "
+                "permanently. Until then, no old backup is removed"
+            ),
         )
     if state.unconfirmed:
-        text = f"until the plan is confirmed, {' and '.join(state.unconfirmed)}"
+        text = tr(
+            "until the plan is confirmed, {effects}", effects=unconfirmed_message(state.unconfirmed)
+        )
         add("warn", "unconfirmed", text, HOW_TO_CONFIRM)
     if EXPIRES_OBJECTS in state.advice:
-        add("warn", "expiry", "the bucket will delete them", EXPIRES_OBJECTS)
+        add("warn", "expiry", tr("the bucket will delete them"), EXPIRES_OBJECTS)
     elif state.advice:
         # No warning: without the right to read the bucket's rules, it could never end.
-        add("ok", "target", f"advice: {' '.join(state.advice)}", "")
+        add("ok", "target", tr("advice: {advice}", advice=advice_message(state.advice)), "")
     if plan is not None and plan.paused:
-        add("warn", "paused", "automatic backups are paused", "`penncloud backup-plan resume`")
+        add("warn", "paused", tr("automatic backups are paused"), "`penncloud backup-plan resume`")
     return found
 
 
+def advice_message(stored: Sequence[str]) -> str:
+    """Return `State.advice` as a message."""
+    return Listed.of(map(_recognized, stored), " ")
+
+
+def unconfirmed_message(stored: Sequence[str]) -> str:
+    """Return `State.unconfirmed` as a message."""
+    return Listed.of(map(_recognized, stored))
+
+
+def _recognized(text: str) -> str:
+    """Agents of all releases report these texts in English."""
+    if text.startswith(LACKING):
+        return tr("the backups lack {secrets}", secrets=text.removeprefix(LACKING))
+    return next((x for x in (KEPT_AS_BEFORE, KEEPS_VERSIONS, EXPIRES_OBJECTS) if x == text), text)
+
+
 def machine_is_gone(plan: Plan) -> Finding:
-    text = f"no more are made: {plan.machine}, which has {plan.target}, is no longer in the cloud"
-    advice = (
+    text = tr(
+        "no more are made: {machine}, which has {target}, is no longer in the cloud",
+        machine=plan.machine,
+        target=plan.target,
+    )
+    advice = tr(
         "choose another machine or target on the page Backups, or with `penncloud backup-plan set`"
     )
     return Finding("bad", _SUBJECT, text, advice, "machine", _URL)
 
 
 def _age(plan: Plan | None, state: State, now: float) -> Finding:
-    advice = "set up automatic backups in the admin console, or with `penncloud backup-plan set`"
+    advice = tr(
+        "set up automatic backups in the admin console, or with `penncloud backup-plan set`"
+    )
     if plan is not None:
-        advice = "`penncloud backup-plan show` and the page Backups tell why"
+        advice = tr("`penncloud backup-plan show` and the page Backups tell why")
     if state.latest is None:
-        text = "the cloud has never been backed up"
+        text = tr("the cloud has never been backed up")
         if plan is not None:
-            text = "the first backup is not complete yet"
+            text = tr("the first backup is not complete yet")
         return Finding("warn", _SUBJECT, text, advice, "never", _URL)
     if is_in_future(state.latest.at, now):
         # The schedule counts from that time, so it would make no backup until then.
-        text = f"the latest, {state.latest.name}, is dated in the future"
-        advice = (
-            "correct the clocks, and make a backup: on the page Backups, or with `penncloud backup-plan"
-            " run --now` and then `penncloud backup-plan resume`"
+        text = tr("the latest, {name}, is dated in the future", name=state.latest.name)
+        advice = tr(
+            "correct the clocks, and make a backup: on the page Backups, or with `penncloud "
+            "backup-plan run --now` and then `penncloud backup-plan resume`"
         )
         if plan is None:
-            advice = "correct the clocks, and make a backup"
+            advice = tr("correct the clocks, and make a backup")
         return Finding("warn" if plan is None else "bad", _SUBJECT, text, advice, "future", _URL)
     age_s = now - state.latest.at
-    text = f"the last good one is {_age_text(age_s)} old"
+    text = _age_text(age_s)
     if plan is None or plan.paused:
         if age_s > MAX_MANUAL_AGE_S:
             return Finding("warn", _SUBJECT, text, advice, "old", _URL)
@@ -174,7 +211,22 @@ def _age(plan: Plan | None, state: State, now: float) -> Finding:
 
 
 def _age_text(age_s: float) -> str:
-    for unit, seconds in (("days", 86400), ("hours", 3600), ("minutes", 60)):
-        if age_s >= 2 * seconds:
-            return f"{int(age_s // seconds)} {unit}"
-    return "a minute"
+    if age_s >= 2 * 86400:
+        return trn(
+            "the last good one is {count} day old",
+            "the last good one is {count} days old",
+            int(age_s // 86400),
+        )
+    if age_s >= 2 * 3600:
+        return trn(
+            "the last good one is {count} hour old",
+            "the last good one is {count} hours old",
+            int(age_s // 3600),
+        )
+    if age_s >= 2 * 60:
+        return trn(
+            "the last good one is {count} minute old",
+            "the last good one is {count} minutes old",
+            int(age_s // 60),
+        )
+    return tr("the last good one is a minute old")

@@ -148,9 +148,9 @@ class BucketFiles:
             self.delete(name)
 
     def advice(self) -> list[str]:
-        texts = [lifecycle.EXPIRES_OBJECTS] if self._expires_objects else []
+        texts = [str(lifecycle.EXPIRES_OBJECTS)] if self._expires_objects else []
         if self._has_versions and not lifecycle.expires_versions(self._rules(), self._prefix):
-            texts.append(lifecycle.KEEPS_VERSIONS)
+            texts.append(str(lifecycle.KEEPS_VERSIONS))
         return texts
 
     def close(self) -> None:

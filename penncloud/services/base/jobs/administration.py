@@ -12,6 +12,7 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs.queue import Job, JobKind, Jobs, NoSuchJob
@@ -66,13 +67,20 @@ class DataStatus(msgspec.Struct, frozen=True):
     @property
     def text(self) -> str:
         if not self.pending:
-            return f"has version {self.version}, the latest"
+            return tr("has version {version}, the latest", version=self.version)
         if self.older_servers:
-            return (
-                f"has version {self.version}; the migration to {self.latest} waits for servers of an older"
-                f" release: {', '.join(self.older_servers)}"
+            return tr(
+                "has version {version}; the migration to {latest} waits for servers of an older"
+                " release: {servers}",
+                version=self.version,
+                latest=self.latest,
+                servers=", ".join(self.older_servers),
             )
-        return f"has version {self.version}, and is being migrated to {self.latest}"
+        return tr(
+            "has version {version}, and is being migrated to {latest}",
+            version=self.version,
+            latest=self.latest,
+        )
 
 
 @frozen

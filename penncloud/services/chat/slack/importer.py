@@ -14,6 +14,7 @@ from typing import Final, Protocol
 
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import trc
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists
@@ -100,7 +101,9 @@ class Importer:
         earlier = await records.people(users)
         accounts = await match_people(common, users, find_invited, mapping, earlier)
         if not self._is_dry:
-            await common.migrations.require_upgrade("imports from Slack")
+            await common.migrations.require_upgrade(
+                trc("what older servers would ignore", "imports from Slack")
+            )
             await common.audit.record(actor, "import from Slack", export.name)
             await records.add_people(users, {x: y for x, y in accounts.items() if x not in earlier})
         for skipped in export.skipped:

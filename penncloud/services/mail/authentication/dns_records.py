@@ -163,10 +163,10 @@ class RecordChecker:
             return []  # `check` reports it.
         advice: list[str] = [
             tr(
-                "{hostname} has the private address {each}, which other servers cannot reach. If DNS "
+                "{hostname} has the private address {address}, which other servers cannot reach. If DNS "
                 "has another address for them, set `resolver` in [smtp] to a public name server.",
                 hostname=self._hostname,
-                each=each,
+                address=each,
             )
             for each in addresses
             if not each.is_global
@@ -189,9 +189,9 @@ class RecordChecker:
             return []
         return [
             tr(
-                "Mail is sent through {alternative}, but the SPF record of {domain} does not permit "
+                "Mail is sent through {server}, but the SPF record of {domain} does not permit "
                 'that. Add the term that the provider names, as in "v=spf1 mx include:PROVIDER -all".',
-                alternative=self._smart_host,
+                server=self._smart_host,
                 domain=self._domain,
             )
         ]
