@@ -1,5 +1,6 @@
 // Page of a folder. Other folders are opened without leaving the page, so that uploads continue.
 
+import { tr, trc, trn } from "./i18n.js";
 import { subscribe } from "./events.js";
 import { getJson, postJson } from "./http.js";
 import { Changes } from "./files/changes.js";
@@ -130,11 +131,11 @@ function showSelection() {
   const count = listing.selectedRows.length;
   const { isEverythingSelected, hasMoreToSelect } = listing;
   bar.classList.toggle("idle", !count && !progress);
-  let text = count ? `${count} selected` : "";
+  let text = count ? trn("{count} selected", "{count} selected", count) : "";
   if (isEverythingSelected) {
-    text = "All items selected";
+    text = tr("All items selected");
   } else if (hasMoreToSelect) {
-    text = `First ${count} selected`;
+    text = trn("First {count} selected", "First {count} selected", count);
   }
   bar.querySelector("[data-selection-count]").textContent = progress || text;
   bar.querySelector("[data-select-everything]").hidden = !hasMoreToSelect;
@@ -171,12 +172,14 @@ function openMenu(button) {
   menuRow = button.closest("tr");
   menu.querySelector("a").href = menuRow.querySelector('[data-do="download"]').href;
   menu.querySelector("a").hidden = menuRow.querySelector('[data-do="download"]').hidden;
-  menu.querySelector('[data-do="star"] span').textContent = entryOf(menuRow).isStarred ? "Remove star" : "Star";
+  menu.querySelector('[data-do="star"] span').textContent = entryOf(menuRow).isStarred ? tr("Remove star") : trc("verb", "Star");
   menu.showPopover();
-  const { bottom, top, right } = button.getBoundingClientRect();
+  const { bottom, top, left, right } = button.getBoundingClientRect();
   const isBelow = bottom + menu.offsetHeight < innerHeight;
   menu.style.top = `${isBelow ? bottom : Math.max(0, top - menu.offsetHeight)}px`;
-  menu.style.left = `${Math.max(0, right - menu.offsetWidth)}px`;
+  const start = document.dir === "rtl" ? Math.min(left, innerWidth - menu.offsetWidth) : right - menu.offsetWidth;
+  menu.style.left = `${Math.max(0, start)}px`;
+  menu.style.right = "auto";
   menu.querySelector("[data-do]:not([hidden])").focus();
 }
 
@@ -215,7 +218,7 @@ listing.table.addEventListener("click", (event) => {
 root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => attempt(async () => {
   const folder = listing.folder;
   const entry = await askName({
-    title: "New folder", label: "Name", action: "Create",
+    title: tr("New folder"), label: tr("Name"), action: tr("Create"),
     act: async (name) => (await postJson("/file/folder", { folder, name })).entry,
   });
   if (entry) {
@@ -227,7 +230,7 @@ root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => a
 root.querySelector('[data-tool="new-note"]').addEventListener("click", () => attempt(async () => {
   const folder = listing.folder;
   const created = await askName({
-    title: "New document", label: "Name", value: "Document.md", action: "Create",
+    title: tr("New document"), label: tr("Name"), value: `${tr("Document")}.md`, action: tr("Create"),
     act: (name) => postJson("/file/note", { folder, name }),
   });
   if (created) {

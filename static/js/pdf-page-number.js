@@ -1,5 +1,7 @@
 // The field that shows the number of a PDF file's page in view, and leads to another.
 
+import { isComposing } from "./i18n.js";
+
 /** Keep the same part of the file in view when the window's width changes, for example because a phone is turned. */
 function keepPlace(stage) {
   let [width, part] = [stage.offsetWidth, 0];
@@ -32,12 +34,12 @@ export class PageNumber {
     form.querySelector("[data-pdf-count]").textContent = pages.length;
     form.addEventListener("submit", (event) => {
       event.preventDefault();
-      this.#go(Number.parseInt(this.#field.value, 10));
+      this.#go(Number.parseInt(this.#field.value.normalize("NFKC"), 10));
     });
     this.#field.addEventListener("focus", () => this.#field.select());
     // The number pad of an iPhone has no Enter key.
     this.#field.addEventListener("change", () => form.requestSubmit());
-    form.addEventListener("keydown", ({ key }) => key === "Escape" && this.#set(this.value));
+    form.addEventListener("keydown", (event) => event.key === "Escape" && !isComposing(event) && this.#set(this.value));
     stage.addEventListener("scroll", () => this.update(), { passive: true });
     keepPlace(stage);
   }

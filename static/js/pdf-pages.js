@@ -1,5 +1,6 @@
 // PDF files in the viewer, decoded by pdf.js. Only the pages near the visible ones are drawn.
 
+import { isComposing, tr } from "./i18n.js";
 import { AnnotationType, getDocument, GlobalWorkerOptions, PasswordResponses, TextLayer } from "../vendor/pdfjs/pdf.min.mjs";
 import { PageNumber } from "./pdf-page-number.js";
 import { PdfSearch, readText } from "./pdf-search.js";
@@ -45,7 +46,7 @@ export async function showPdf(stage, source, tools) {
   const search = new PdfSearch(tools.querySelector("[data-pdf-search]"), file, pages.children, () => number.value - 1);
   tools.hidden = false;
   tools.addEventListener("keydown", (event) => {
-    if (event.key === "Escape") {
+    if (event.key === "Escape" && !isComposing(event)) {
       event.preventDefault();
       search.clear();
       stage.focus();
@@ -95,7 +96,7 @@ export async function showPdf(stage, source, tools) {
 function askForPassword(form, answer, wasWrong) {
   const field = form.querySelector("input");
   form.hidden = false;
-  form.querySelector("[role=alert]").textContent = wasWrong ? "Incorrect password." : "";
+  form.querySelector("[role=alert]").textContent = wasWrong ? tr("Incorrect password.") : "";
   field.ariaInvalid = String(wasWrong);
   field.focus();
   field.select();
@@ -143,7 +144,7 @@ function createLink(file, element, { url, dest, rect }, viewport) {
     Object.assign(link, { href: url, target: "_blank", rel: "noopener noreferrer", ariaLabel: url });
     return link;
   }
-  Object.assign(link, { href: "#", ariaLabel: "Go to another page" });
+  Object.assign(link, { href: "#", ariaLabel: tr("Go to another page") });
   link.addEventListener("click", async (event) => {
     event.preventDefault();
     const target = typeof dest === "string" ? await file.getDestination(dest) : dest;

@@ -1,5 +1,7 @@
 // Search in a PDF file. It counts the matches of each page, and marks those of the pages that are drawn.
 
+import { isComposing, numberText, tr } from "./i18n.js";
+
 const TYPING_MS = 200;
 // Of one page. Further matches are counted, and marked when they are the current one.
 const MAX_MARKS = 2000;
@@ -71,7 +73,7 @@ export class PdfSearch {
       this.#typing = setTimeout(() => this.#search(), TYPING_MS);
     });
     this.#field.addEventListener("keydown", (event) => {
-      if (event.key === "Enter" && !event.isComposing) {
+      if (event.key === "Enter" && !isComposing(event)) {
         event.preventDefault();
         this.#step(event.shiftKey ? -1 : 1);
       }
@@ -160,11 +162,11 @@ export class PdfSearch {
     const isDone = this.#counts.length === this.#pages.length;
     let text = "";
     if (this.#current) {
-      text = `${this.#position() + 1} of ${sum(this.#counts)}${isDone ? "" : "…"}`;
+      text = tr("{number} of {total}", { number: numberText(this.#position() + 1), total: numberText(sum(this.#counts)) }) + (isDone ? "" : "…");
     } else if (this.#pattern && !isDone) {
-      text = "Searching…";
+      text = tr("Searching…");
     } else if (this.#pattern) {
-      text = this.#texts.some((each) => each?.trim()) ? "No matches" : "No text in this file";
+      text = this.#texts.some((each) => each?.trim()) ? tr("No matches") : tr("No text in this file");
     }
     const output = this.#form.querySelector("output");
     output.ariaBusy = String(Boolean(this.#pattern) && !isDone);

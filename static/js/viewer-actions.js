@@ -1,10 +1,11 @@
 // What the viewer can do with a file in Files: share it, copy its link, and restore a version.
 
+import { tr } from "./i18n.js";
 import { copyLink } from "./files/copy-link.js";
 import { isPlainClick, loadPage } from "./navigation.js";
 import { showNotice } from "./notice.js";
 
-const showError = (error) => showNotice(`That did not work. ${error.message}`);
+const showError = (error) => showNotice(tr("That did not work. {reason}", { reason: error.message }));
 
 async function share(link) {
   const query = new URLSearchParams(link.search);
@@ -18,7 +19,7 @@ async function restore(viewer, form, url, { canUndo }) {
   await viewer.showChanged(url, from);
   if (viewer.chosen() === url) {
     const undo = () => restore(viewer, answer.querySelector(".done form"), url, { canUndo: false }).catch(showError);
-    showNotice("Version restored.", canUndo ? undo : null);
+    showNotice(tr("Version restored."), canUndo ? undo : null);
   }
 }
 

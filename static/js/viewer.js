@@ -3,10 +3,12 @@
 // Links with `data-preview` lead to the page of a file (web/files/templates/preview.html). Here, that page is fetched and put into a
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
+import { isComposing, tr } from "./i18n.js";
 import { isPlainClick, parsePage } from "./navigation.js";
 import { hideNotice } from "./notice.js";
 import { connectActions } from "./viewer-actions.js";
 
+const [LEFT, RIGHT] = document.dir === "rtl" ? ["next", "previous"] : ["previous", "next"];
 const SWIPE_PX = 60;
 // Pages of neighbours that are kept.
 const MAX_PAGES = 8;
@@ -35,7 +37,7 @@ async function fetchPage(url) {
 async function fetchViewer(url) {
   const viewer = (await fetchPage(url)).querySelector("[data-viewer]");
   if (!viewer) {
-    throw new Error("The response is another page, for example the login.");
+    throw new Error("The response is another page, for example the login."); // not translated
   }
   return viewer;
 }
@@ -248,7 +250,7 @@ document.addEventListener("click", (event) => {
 });
 
 document.addEventListener("keydown", (event) => {
-  if (!shown || event.defaultPrevented || container.querySelector("dialog[open], :popover-open")) {
+  if (!shown || event.defaultPrevented || isComposing(event) || container.querySelector("dialog[open], :popover-open")) {
     return;
   }
   const field = pdfField(event);
@@ -266,8 +268,8 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   const action = {
-    ArrowLeft: () => step("previous"),
-    ArrowRight: () => step("next"),
+    ArrowLeft: () => step(LEFT),
+    ArrowRight: () => step(RIGHT),
     Escape: !dialog?.open && close, // An open dialog has the event `cancel`.
     z: undoOrZoom,
   }[event.key];
@@ -344,7 +346,7 @@ container.addEventListener("touchstart", (event) => {
 container.addEventListener("touchend", ({ changedTouches: [end] }) => {
   const [x, y] = touched ? [end.clientX - touched.clientX, end.clientY - touched.clientY] : [0, 0];
   if (Math.abs(x) > SWIPE_PX && Math.abs(x) > 2 * Math.abs(y)) {
-    step(x < 0 ? "next" : "previous");
+    step(x < 0 ? RIGHT : LEFT);
   } else if (y > 2 * SWIPE_PX && y > 2 * Math.abs(x) && find("stage").matches(".image, .picture")) {
     close();
   }
@@ -373,13 +375,14 @@ async function replaceBroken(media) {
       .then((response) => response.json())
       .catch(() => ({}));
     if (reason.error) {
-      problem.textContent = `${reason.error} Download it to open it with another program.`;
+      problem.textContent = `${reason.error} ${tr("Download it to open it with another program.")}`;
     }
   }
 }
 
 if (dialog) {
   dialog.className = "viewing";
+  dialog.dataset.loading = tr("Loading…");
   dialog.setAttribute("aria-labelledby", "viewed-name");
   dialog.addEventListener("cancel", (event) => {
     event.preventDefault();

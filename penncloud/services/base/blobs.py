@@ -41,6 +41,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.records import BYTES, Layout, Record, Row, RowKind, json_of
 from penncloud.store.table import (
@@ -99,7 +100,7 @@ class UploadExpired(PennCloudError):
     """The blob was not renewed in time and has been collected. The upload has to start again."""
 
     def __init__(self) -> None:
-        super().__init__("the upload took too long; please start again")
+        super().__init__(tr("the upload took too long; please start again"))
 
 
 class BlobRef(msgspec.Struct, frozen=True, omit_defaults=True):

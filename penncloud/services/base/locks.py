@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Layout, Row, json_of, valid_until
 
@@ -50,7 +51,7 @@ class Locked(PennCloudError):
 
     def __init__(self, lock: Lock) -> None:
         name = lock.path[-1] if lock.path else "/"
-        super().__init__(f"“{name}” is locked by another program")
+        super().__init__(tr("“{name}” is locked by another program", name=name))
         self.lock = lock
 
 

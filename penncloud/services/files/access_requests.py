@@ -12,6 +12,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.notifications import Kind, Notification
 from penncloud.services.base.rights import Right
@@ -26,7 +27,7 @@ from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
 
-REQUESTS: Final = Kind("access_request", "Requests for access to your files")
+REQUESTS: Final = Kind("access_request", tr("Requests for access to your files"))
 REQUEST_LIMIT: Final = Limit("access-request", events=20, window_s=86_400)
 # Members of a team who are told of a request. Managers come first.
 MAX_TOLD: Final = 50
@@ -60,10 +61,13 @@ class AccessRequests:
             await self._files.shares(address.owner).mount_for_member(shared, user)
             return
         day = int(self._common.environment.now() // REQUEST_LIMIT.window_s)
+        person = (await self._common.people.get(user)).label
         notification = Notification(
             f"{_prefix(address, user)}{day}",
             REQUESTS.name,
-            f"{(await self._common.people.get(user)).label} asks for access to a {entry.kind}",
+            tr("{person} asks for access to a folder", person=person)
+            if entry.is_folder
+            else tr("{person} asks for access to a file", person=person),
             entry.name,
             f"/file/request?id={address.key}&user={user}",
             user,

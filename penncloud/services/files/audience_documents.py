@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import message_of, tr, translate, trc
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Edit, Manage, Right
@@ -72,7 +73,7 @@ class AudienceDocuments(SharedDocuments):
                     raise
                 file = error.entry
         except (FilesError, CannotGrant, UpgradePending) as error:
-            raise CannotCreateDocument(str(error)) from error
+            raise CannotCreateDocument(message_of(error)) from error
         return self._document(owner, file)
 
     async def find(self, audience: str, urls: Iterable[str]) -> Document | None:
@@ -116,7 +117,9 @@ class AudienceDocuments(SharedDocuments):
                 not wanted.needs_owner or await grants.audiences.includes(wanted.audience, owner)
             ):
                 return owner, folder_id
-        await self._trees.storage.common.migrations.require_upgrade("a shared document")
+        await self._trees.storage.common.migrations.require_upgrade(
+            trc("what older servers would ignore", "a shared document")
+        )
         tree = self._trees.as_owner(user)
         folder = await _create_folder(tree, await self._parent(tree, wanted), wanted.name)
         try:
@@ -165,4 +168,6 @@ async def _create_folder(tree: Tree[Edit], parent_id: str, title: str) -> Entry:
 def _file_name(title: str) -> str:
     """Return a name for any title, such as "Q1/Q2: plans"."""
     name = _RESERVED.sub("-", _INVISIBLE.sub(" ", title).replace(": ", " - "))
-    return name.encode()[:_MAX_TITLE_BYTES].decode(errors="ignore").strip(" .") or "Document"
+    return name.encode()[:_MAX_TITLE_BYTES].decode(errors="ignore").strip(" .") or translate(
+        tr("Document")
+    )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, Self
 
+from penncloud.platform.i18n import trc
 from penncloud.services.base.blobs import BLOB_PREVIEWS
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -63,7 +64,7 @@ class FilesFeature(Feature):
         BLOB_PREVIEWS,
         DOCUMENT_ROWS,
     )
-    usage_label = "files with versions and trash"
+    usage_label = trc("what takes space", "files with versions and trash")
     grant_rows = FILE_ROWS
     group_switch = "has_folder"
     has_pages = True
@@ -133,8 +134,15 @@ class FilesFeature(Feature):
 
     def inheritance(self) -> Inheritance:
         return Inheritance(
-            given=("files with their versions, shares and links",),
-            deleted=("the trash of files, unfinished uploads and favourites",),
+            given=(
+                trc("data of a deleted account", "files with their versions, shares and links"),
+            ),
+            deleted=(
+                trc(
+                    "data of a deleted account",
+                    "the trash of files, unfinished uploads and favourites",
+                ),
+            ),
         )
 
     async def check_transfer(self, owner: str, heir: str) -> int:

@@ -9,6 +9,7 @@ from urllib.parse import quote
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.common import Common
@@ -24,7 +25,7 @@ from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.lookups import Locator
 
 # A share has a mail of its own.
-SHARES: Final = Kind("share", "Files and folders shared with you", is_mailed=False)
+SHARES: Final = Kind("share", tr("Files and folders shared with you"), is_mailed=False)
 _USERS_AT_ONCE: Final = 8
 
 
@@ -33,10 +34,13 @@ async def notify_of_share(
 ) -> None:
     """Tell the recipients of a new share, which `user` has made."""
     person = await common.people.get(user)
-    kind = "folder" if entry.is_folder else "file"
     # With the time, a share that has ended and is made again is new.
     key = f"files/{entry.id}/{int(common.environment.now())}"
-    title = f"{person.label} shared a {kind} with you"
+    title = (
+        tr("{person} shared a folder with you", person=person.label)
+        if entry.is_folder
+        else tr("{person} shared a file with you", person=person.label)
+    )
     notification = Notification(key, SHARES.name, title, entry.name, "/files/", user)
     pool = TaskPool(_USERS_AT_ONCE)
     for recipient in recipients:

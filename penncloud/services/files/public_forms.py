@@ -7,6 +7,7 @@ from datetime import date, datetime
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.history.trash import TrashedEntry
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.shares import Share as StoredShare
@@ -105,7 +106,7 @@ async def public_activity(files: Files, user: str, path: str) -> list[Activity]:
     """Return `read_activity` for the folder that a user sees at a path. Raises NoSuchEntry."""
     folder = await files.home(user).resolve(names_in(path))
     if not isinstance(folder, Folder):
-        raise NoSuchEntry(f"“{folder.name}” is not a folder")
+        raise NoSuchEntry(tr("“{name}” is not a folder", name=folder.name))
     return [
         Activity(
             each.action,

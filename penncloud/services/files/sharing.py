@@ -14,6 +14,7 @@ import msgspec
 from attrs import evolve, field, frozen
 from msgspec import UNSET, UnsetType
 
+from penncloud.platform.i18n import Listed, Number, tr, trc
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
@@ -38,6 +39,7 @@ from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Sha
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, Item
 from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.identity.groups import find_group
@@ -104,11 +106,16 @@ class Ending:
     @property
     def text(self) -> str:
         if isinstance(self.access, Share) and self.access.audience:
-            return f"The share of “{self.path}” with the people of “{self.access.terms.label}”"
+            return tr(
+                "The share of “{path}” with the people of “{channel_or_event}”",
+                path=self.path,
+                channel_or_event=self.access.terms.label,
+            )
         if isinstance(self.access, Share):
-            return f"The share of “{self.path}” with {self.access.user}"
-        label = f" ({self.access.label})" if self.access.label else ""
-        return f"The link to “{self.path}”{label}"
+            return tr("The share of “{path}” with {user}", path=self.path, user=self.access.user)
+        if self.access.label:
+            return tr("The link to “{path}” ({label})", path=self.path, label=self.access.label)
+        return tr("The link to “{path}”", path=self.path)
 
     @property
     def address_start(self) -> str:
@@ -143,10 +150,21 @@ class Sharing:
         place = await home.places.shared(top_id)
         team, owner = await home.teams.at(place), place.tree.user
         if team is None or not team.can_edit:
-            who = "who alone"
             if await find_group(self._common.table, owner):
-                who = "and only its members who can edit"
-            raise NotYours(f"“{entry.name}” belongs to {owner}, {who} can share it")
+                raise NotYours(
+                    tr(
+                        "“{name}” belongs to {group}, and only its members who can edit can share it",
+                        name=entry.name,
+                        group=owner,
+                    )
+                )
+            raise NotYours(
+                tr(
+                    "“{name}” belongs to {owner}, who alone can share it",
+                    name=entry.name,
+                    owner=owner,
+                )
+            )
         _, stored = await place.tree.find_id(entry.id.rpartition(SEPARATOR)[2])
         return self._of_team(team), stored
 
@@ -175,7 +193,7 @@ class Sharing:
         for given in await self.shares(origins, entry_id):
             if given.id == share_id:
                 return given
-        raise NoSuchShare("this share does not exist")
+        raise NoSuchShare(tr("this share does not exist"))
 
     async def find_link(self, user: str, token: str) -> Given[Link]:
         """Return a link that a user can change. Raises NoSuchLink."""
@@ -235,11 +253,15 @@ class Sharing:
     async def tell_ended(self, user: str, endings: Sequence[Ending], path: Sequence[str]) -> None:
         """Mail the result of `ended_by_move` to a user whose program cannot show it."""
         if endings and await self._may_send_notice(user):
+            moved = tr(
+                "You have moved files to “{path}”, which has another owner. These have ended:",
+                path="/".join(path),
+            )
+            lines = [Listed.of(["- ", each.text, each.address_start, "\n"], "") for each in endings]
             self._notify(
                 user,
-                f"Shares and links of “{endings[0].item.name}” have ended",
-                f"You have moved files to “{'/'.join(path)}”, which has another owner. These have ended:\n\n"
-                + "".join(f"- {each.text}{each.address_start}\n" for each in endings),
+                tr("Shares and links of “{name}” have ended", name=endings[0].item.name),
+                Listed.of([moved, "\n\n", *lines], ""),
             )
 
     # -- changing --------------------------------------------------------------------------------------
@@ -263,7 +285,9 @@ class Sharing:
         `allows_past`: a day in the past ends the share, instead of being refused.
         """
         if len(names) > MAX_USERS_AT_ONCE:
-            raise CannotShare(f"enter at most {MAX_USERS_AT_ONCE} users at a time")
+            raise CannotShare(
+                tr("enter at most {limit} users at a time", limit=Number(MAX_USERS_AT_ONCE))
+            )
         origin, stored = await self.origin(user, entry)
         members = {name: await self._check_recipient(user, origin, stored, name) for name in names}
         now = self._common.environment.now()
@@ -407,23 +431,27 @@ class Sharing:
     ) -> tuple[str, ...] | None:
         """Return the members of a group, or None for a user. Raises CannotShare."""
         if name == AUDIENCE:
-            raise CannotShare("the share with a channel or event can only be removed")
+            raise CannotShare(tr("the share with a channel or event can only be removed"))
         # A member could keep access through such a share after leaving the group.
         members = origin.team.group.members if origin.team else ()
         if members and (name in (user, origin.owner) or (entry.is_team_folder and name in members)):
-            raise CannotShare(f"{name} already has this through the team folder")
+            raise CannotShare(tr("{name} already has this through the team folder", name=name))
         if name == user:
-            raise CannotShare("this file or folder is yours")
+            raise CannotShare(tr("this file or folder is yours"))
         if await self._common.accounts.exists(name):
             return None
         group = await find_group(self._common.table, name)
         if group is None:
-            raise CannotShare(f"there is no user “{name}”, and no such group")
+            raise CannotShare(tr("there is no user “{name}”, and no such group", name=name))
         try:
-            await self._common.migrations.require_upgrade("a share with a group")
+            await self._common.migrations.require_upgrade(
+                trc("what older servers would ignore", "a share with a group")
+            )
         except UpgradePending as error:
             raise CannotShare(
-                "sharing with groups is possible when the administrator has upgraded all servers"
+                tr(
+                    "sharing with groups is possible when the administrator has upgraded all servers"
+                )
             ) from error
         return group.members
 
@@ -435,7 +463,9 @@ class Sharing:
         zone = zone or (await self._common.people.get(user)).zone
         end = expiry_for(day, zone)
         if not allows_past and end <= self._common.environment.now():
-            raise CannotShare(f"the last day {day} is in the past (in {zone})")
+            raise CannotShare(
+                tr("the last day {day} is in the past (in {zone})", day=day_message(day), zone=zone)
+            )
         return end
 
     async def _hash(self, user: str, password: str) -> str:
@@ -454,17 +484,32 @@ class Sharing:
     async def _send_notices(
         self, user: str, recipients: Sequence[str], entry: Entry, terms: Terms
     ) -> None:
-        details = f"\nThe share ends after {last_day_of(terms.expires)}.\n" if terms.expires else ""
-        details += f"\nNote from {user}:\n\n{terms.note}\n" if terms.note else ""
-        kind = "folder" if entry.is_folder else "file"
         person = await self._common.people.get(user)
         who = f"{person.full_name} ({user})" if person.full_name else user
+        paragraphs = [
+            tr(
+                "{person} has shared the folder “{name}” with you. You find it in your files:",
+                person=who,
+                name=entry.name,
+            )
+            if entry.is_folder
+            else tr(
+                "{person} has shared the file “{name}” with you. You find it in your files:",
+                person=who,
+                name=entry.name,
+            ),
+            f"{self._common.http.lb_url.rstrip('/')}/files/",
+        ]
+        if last_day := last_day_of(terms.expires):
+            paragraphs.append(tr("The share ends after {day}.", day=day_message(last_day)))
+        if terms.note:
+            paragraphs += [tr("Note from {user}:", user=user), terms.note]
+        text = Listed.of([Listed.of(paragraphs, "\n\n"), "\n"], "")
         for recipient in recipients:
             if not await self._may_send_notice(user):
                 return
             self._notify(
                 recipient,
-                f"{person.label} shared “{entry.name}” with you",
-                f"{who} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
-                f"{self._common.http.lb_url.rstrip('/')}/files/\n{details}",
+                tr("{person} shared “{name}” with you", person=person.label, name=entry.name),
+                text,
             )

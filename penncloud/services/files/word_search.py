@@ -15,6 +15,7 @@ from attrs import frozen
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.async_iterators import next_or_none
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
@@ -28,9 +29,11 @@ from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder
 from penncloud.services.files.tree.lookups import Locator, read_entries
 
-RESULTS: Final = ResultKind("file", "Files", "file", page="/file/search")
-STILL_INDEXING: Final = "Some of your files have not been read yet, and are found only by name."
-TOO_MANY_TEXTS: Final = "Only the newest files with these words were searched. Please add a word."
+RESULTS: Final = ResultKind("file", tr("Files"), "file", page="/file/search")
+STILL_INDEXING: Final = tr("Some of your files have not been read yet, and are found only by name.")
+TOO_MANY_TEXTS: Final = tr(
+    "Only the newest files with these words were searched. Please add a word."
+)
 # Hits in the index of one owner whose places are checked.
 MAX_CANDIDATES: Final = 10_000
 # Texts that a search reads for phrases and snippets, and their total length.
@@ -92,7 +95,7 @@ def _result(hit: Hit) -> Result:
     url = quote("/".join(("/files", *names, entry.name))) + (
         "" if entry.is_folder else "?preview=1"
     )
-    place = " / ".join(("Files", *names))
+    place = " / ".join((translate(RESULTS.label), *names))
     return Result(RESULTS.name, entry.name, url, hit.snippet, place, entry.modified)
 
 

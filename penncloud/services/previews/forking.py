@@ -15,6 +15,7 @@ from twisted.internet.process import ProcessReader, ProcessWriter
 from twisted.internet.protocol import ProcessProtocol
 
 from penncloud.platform.flow_control import FlowControl
+from penncloud.platform.i18n import NEUTRAL, Locale
 from penncloud.platform.python_children import child_environment, python_command
 
 LIFETIME_S: Final = 300.0
@@ -36,7 +37,7 @@ class Forker:
         self._requests: socket.socket | None = None
         self._parent: Any = None
 
-    def fork(self, kind: str) -> Child:
+    def fork(self, kind: str, locale: Locale = NEUTRAL) -> Child:
         """Request a child. Its input can be sent at once. Raises OSError."""
         with ExitStack() as ours, ExitStack() as theirs:
             status, remote = socket.socketpair()
@@ -48,14 +49,14 @@ class Forker:
                 theirs.callback(os.close, other)
                 kept.append(own)
                 sent.append(other)
-            self._request(kind, sent)
+            self._request(kind if locale == NEUTRAL else " ".join((kind, *locale)), sent)
             ours.pop_all()
         return Child(self._reactor, self._parent, status.detach(), kept)
 
-    def _request(self, kind: str, descriptors: Sequence[int]) -> None:
+    def _request(self, message: str, descriptors: Sequence[int]) -> None:
         if self._requests is not None:
             try:
-                socket.send_fds(self._requests, [kind.encode()], descriptors)
+                socket.send_fds(self._requests, [message.encode()], descriptors)
             except ConnectionError:  # The parent has died, or its lifetime is over.
                 self._requests.close()
                 self._requests = None
@@ -74,7 +75,7 @@ class Forker:
                 env=child_environment(variables),
                 childFDs={0: remote.fileno(), 1: remote.fileno(), 2: nowhere.fileno()},
             )
-        socket.send_fds(self._requests, [kind.encode()], descriptors)
+        socket.send_fds(self._requests, [message.encode()], descriptors)
 
 
 class Child:

@@ -20,7 +20,9 @@ from pygments.lexer import Lexer
 from pygments.lexers import get_lexer_by_name
 from pygments.util import ClassNotFound
 
+from penncloud.platform.i18n import Number, tr, translate, trc, trn
 from penncloud.services.formats import markdown
+from penncloud.services.previews import remarks
 
 # Of a notebook. Parts are its cells and their outputs.
 MAX_PARTS: Final = 5000
@@ -49,7 +51,7 @@ _TERMINAL_CODE: Final = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0b\x0c\x0
 _TAG: Final = re.compile(r"<[^<>]*>")
 # What Python prints for an object without a text of its own.
 _PLACEHOLDER: Final = re.compile(r"<IPython\.[\w.]+ (object|at \w+)>")
-_ONLY_IN_JUPYTER: Final = '<p class="muted">This output can only be shown in Jupyter.</p>'
+_ONLY_IN_JUPYTER: Final = tr("This output can only be shown in Jupyter.")
 
 
 class BadNotebook(ValueError):
@@ -62,18 +64,21 @@ def render_notebook(text: str, address: markdown.Address) -> str:
         notebook = _mapping(json.loads(text, strict=False))
     except json.JSONDecodeError as error:
         if re.search(r"^<{7} ", text, re.MULTILINE):
-            raise BadNotebook("This notebook has the marks of a merge conflict.") from error
+            raise BadNotebook(tr("This notebook has the marks of a merge conflict.")) from error
         raise BadNotebook(
-            f"This notebook is damaged: line {error.lineno:,} is not valid JSON."
+            tr(
+                "This notebook is damaged: line {line} is not valid JSON.",
+                line=Number(error.lineno, has_commas=True),
+            )
         ) from error
     except (ValueError, RecursionError) as error:
-        raise BadNotebook("This notebook is damaged: it is not valid JSON.") from error
+        raise BadNotebook(tr("This notebook is damaged: it is not valid JSON.")) from error
     if isinstance(notebook.get("cells"), list):
         cells = _mappings(notebook["cells"])
     elif sheets := _mappings(notebook.get("worksheets")):
         cells = [_upgraded(cell) for sheet in sheets for cell in _mappings(sheet.get("cells"))]
     else:
-        raise BadNotebook("This file is not a Jupyter notebook: it has no list of cells.")
+        raise BadNotebook(tr("This file is not a Jupyter notebook: it has no list of cells."))
     return _Writer(_lexer(_mapping(notebook.get("metadata")), cells), address).notebook(cells)
 
 
@@ -92,8 +97,8 @@ class _Writer:
 
     def notebook(self, cells: list[dict[str, Any]]) -> str:
         html = "".join(self._cell(cell) for cell in cells if self._admits_part())
-        note = '<p class="problem">This notebook is too long to be shown in full.</p>'
-        html = html or '<p class="muted">This notebook is empty.</p>'
+        note = remarks.paragraph("problem", tr("This notebook is too long to be shown in full."))
+        html = html or remarks.paragraph("muted", tr("This notebook is empty."))
         return f'{note * self._is_cut}<div class="markdown notebook">{html}</div>'
 
     def _admits_part(self) -> bool:
@@ -174,7 +179,9 @@ class _Writer:
                 summary = f"{_text(output.get('ename'))}: {_text(output.get('evalue'))}"
                 return self._printed(_text(output.get("traceback"), "\n") or summary, "traceback")
             case _ if "data" not in output:
-                return self._printed(_text(output.get("text")), "stdout") or _ONLY_IN_JUPYTER
+                return self._printed(_text(output.get("text")), "stdout") or remarks.paragraph(
+                    "muted", _ONLY_IN_JUPYTER
+                )
             case _:
                 return self._result(_mapping(output.get("data")), _mapping(output.get("metadata")))
 
@@ -184,15 +191,18 @@ class _Writer:
         if url := self._image_url(data):
             width = _mapping(metadata.get(url[len("data:") : url.index(";")])).get("width")
             size = f' width="{width}"' if type(width) is int and 0 < width < 10_000 else ""
-            description = escape(plain[:200].strip() or "Image")
+            description = escape(plain[:200].strip() or translate(tr("Image")))
             return f'<div class="output"><img src="{url}" alt="{description}"{size}></div>'
         if html := self._formatted(data):
-            return f'<div class="output" tabindex="0" role="group" aria-label="Output">{html}</div>'
+            label = remarks.escaped(trc("of a cell in a notebook", "Output"))
+            return (
+                f'<div class="output" tabindex="0" role="group" aria-label="{label}">{html}</div>'
+            )
         if _PLACEHOLDER.fullmatch(plain.strip()):
             plain = ""
         if text := plain or _text(data.get("text/latex")):
             return self._printed(text, "stdout")
-        return _ONLY_IN_JUPYTER if data else ""
+        return remarks.paragraph("muted", _ONLY_IN_JUPYTER) if data else ""
 
     def _formatted(self, data: dict[str, Any]) -> str:
         """Return the HTML or Markdown of an output, or "" if nothing of it is visible without scripts."""
@@ -211,7 +221,13 @@ class _Writer:
         text = _TERMINAL_CODE.sub("", "\n".join(lines)).rstrip()
         if (excess := len(text) - MAX_OUTPUT_CHARS) > 0:
             half = MAX_OUTPUT_CHARS // 2
-            text = f"{text[:half]}\n[{excess:,} characters are not shown.]\n{text[-half:]}"
+            note = trn(
+                "{count} character is not shown.",
+                "{count} characters are not shown.",
+                excess,
+                count=Number(excess, has_commas=True),
+            )
+            text = f"{text[:half]}\n[{translate(note)}]\n{text[-half:]}"
         if not text:
             return ""
         return f'<pre class="output {style}" tabindex="0">{escape(self._counted(text))}</pre>'

@@ -8,13 +8,16 @@ from html import escape
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from penncloud.platform.i18n import Number, tr, trc
+from penncloud.services.previews import remarks
 from penncloud.services.previews.office_packages import Package, TooLong
 from penncloud.services.previews.office_sheets import Row, read_sheets
 from penncloud.services.previews.tables import MAX_CELLS, MAX_ROWS, NUMBER
 
 MAX_COLUMNS: Final = 1000
 MAX_HTML_CHARS: Final = 3_000_000
-_TOO_LONG: Final = "This file is too long to be shown in full."
+_SHEET: Final = trc("of a spreadsheet", "Sheet")
+_TOO_LONG: Final = tr("This file is too long to be shown in full.")
 # About what fits across a printed page, and the least that a column takes of it.
 _PAGE_CHARS, _COLUMN_CHARS = 80, 12
 _HEADING: Final = re.compile(r"title|heading ?([1-9])", re.IGNORECASE)
@@ -38,7 +41,7 @@ def render(content: bytes) -> bytes:
     else:
         blocks = _slides(package) if body == "presentation" else _word_document(package)
     html, problem = _collect(blocks)
-    note = f'<p class="problem">{problem}</p>' if problem else ""
+    note = remarks.paragraph("problem", problem) if problem else ""
     kind = "workbook" if is_workbook else "markdown office"
     return (note + (html and f'<div class="{kind}">{html}</div>')).encode("utf-8", "replace")
 
@@ -58,8 +61,8 @@ def _collect(blocks: Iterator[str]) -> tuple[str, str]:
     except Exception:
         if not size:
             raise
-        return "".join(kept), "This file is damaged. Only its beginning can be read."
-    return "".join(kept), "" if size else "This file has no text."
+        return "".join(kept), tr("This file is damaged. Only its beginning can be read.")
+    return "".join(kept), "" if size else tr("This file has no text.")
 
 
 def _word_document(package: Package) -> Iterator[str]:
@@ -88,7 +91,11 @@ def _slides(package: Package) -> Iterator[str]:
         for each in package.elements(parts[key], {"p", "tbl"}, {"sld"}):
             if each.get("show") in ("0", "false"):
                 break
-            yield f"<h2>Slide {number}</h2>" if each.tag == "sld" else _block(package, each)
+            yield (
+                remarks.heading(tr("Slide {number}", number=number))
+                if each.tag == "sld"
+                else _block(package, each)
+            )
 
 
 def _open_document(package: Package, *, has_slides: bool) -> Iterator[str]:
@@ -101,7 +108,11 @@ def _open_document(package: Package, *, has_slides: bool) -> Iterator[str]:
         elif each.tag == "page":
             number, is_shown = number + 1, each.get("style-name") not in hiding_styles
             if is_shown:
-                yield f"<h2>Slide {number}</h2>" if has_slides else f"<h2>Page {number}</h2>"
+                yield (
+                    remarks.heading(tr("Slide {number}", number=number))
+                    if has_slides
+                    else remarks.heading(tr("Page {number}", number=number))
+                )
         elif is_shown and each.tag == "h":
             yield _block(package, each, _heading_tag(each.get("outline-level", "1")))
         elif is_shown and each.tag != "list-item":
@@ -163,7 +174,12 @@ def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
     size, notes = 0, []
     for number, cells in rows:
         if len(shown) == MAX_ROWS or len(shown) * len(widths) >= MAX_CELLS or size > max_chars:
-            notes.append(f"The rows after row {shown[-1][0]:,} are not shown.")
+            notes.append(
+                tr(
+                    "The rows after row {number} are not shown.",
+                    number=Number(shown[-1][0], has_commas=True),
+                )
+            )
             break
         shown.append((number, cells))
         for column, text in cells.items():
@@ -173,7 +189,9 @@ def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
         return ""
     columns = sorted(widths)[:MAX_COLUMNS]
     if len(widths) > MAX_COLUMNS:
-        notes.append(f"The columns after column {_letters(columns[-1])} are not shown.")
+        notes.append(
+            tr("The columns after column {letter} are not shown.", letter=_letters(columns[-1]))
+        )
     head = "".join(f'<th scope="col">{_letters(column)}</th>' for column in columns)
     body = "".join(
         f'<tr><th scope="row">{number}</th>{"".join(_cell(cells.get(at, "")) for at in columns)}</tr>'
@@ -182,8 +200,8 @@ def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
     width = sum(widths.values()) + (max(widths) - len(widths)) * _COLUMN_CHARS
     kind = "sheet wide" if width > _PAGE_CHARS else "sheet"
     return (
-        f"<h2><bdi>{escape(name.strip()) or 'Sheet'}</bdi></h2>"
-        + "".join(f'<p class="problem">{note}</p>' for note in notes)
+        f"<h2><bdi>{remarks.escaped(name.strip() or _SHEET)}</bdi></h2>"
+        + "".join(remarks.paragraph("problem", note) for note in notes)
         + f'<div class="{kind}" tabindex="0" role="group" aria-label="{escape(name)}">'
         + f"<table><thead><tr><td></td>{head}</tr></thead><tbody>{body}</tbody></table></div>"
     )

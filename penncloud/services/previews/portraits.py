@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.identity.profiles import BadProfile, Photo
 from penncloud.services.previews.renderer import CannotRender, Renderer
 
@@ -21,7 +22,9 @@ async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
     Raises BadProfile, RenderingFailed, QueueFull.
     """
     if len(picture) > MAX_PICTURE_BYTES:
-        raise BadProfile(f"choose a picture of up to {MAX_PICTURE_BYTES // 10**6} MB")
+        raise BadProfile(
+            tr("choose a picture of up to {limit} MB", limit=MAX_PICTURE_BYTES // 10**6)
+        )
 
     async def pieces() -> AsyncGenerator[bytes, None]:
         for start in range(0, len(picture), _PIECE_BYTES):
@@ -35,5 +38,8 @@ async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
         return Photo(*msgspec.msgpack.decode(result, type=tuple[bytes, bytes]))
     except (CannotRender, msgspec.DecodeError) as error:
         raise BadProfile(
-            "this file is not a picture, or it is damaged or too large; choose a JPEG, PNG, WebP or HEIC file"
+            tr(
+                "this file is not a picture, or it is damaged or too large; choose a JPEG, PNG, WebP or "
+                "HEIC file"
+            )
         ) from error

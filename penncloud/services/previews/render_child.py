@@ -91,6 +91,21 @@ def prepare(kind: str) -> None:
                 texts.render(path, b"sample", is_cut=False)
 
 
+def prepare_language(language: str) -> None:
+    """Load the translations once for all children. Pictures do not need these modules."""
+    from penncloud.platform.i18n.catalogues import catalogue_of
+
+    catalogue_of(language)
+    import_module("babel.numbers")
+
+
+def set_locale(language: str, region: str = "") -> None:
+    from penncloud.platform.i18n import Locale, Number, reader_locale
+
+    reader_locale.set(Locale(language, region))
+    str(Number(1000))  # loads the formats while files can still be opened
+
+
 def render_input(kind: str, path: str) -> NoReturn:
     content = sys.stdin.buffer.read()
     render: Callable[[bytes], bytes]

@@ -4,6 +4,7 @@ It has imported the decoders, which takes far longer than most files. It never r
 result, so a child inherits nothing of another. A request is a message on stdin, a socket: the kind, with the
 descriptors of a status socket and of the child's stdin, stdout and stderr. The child is killed when the
 frontend writes to the status socket, or ends. Its exit code is written there, negative for a signal.
+The reader's language and region can follow the kind, after spaces.
 
 After its lifetime, the process refuses requests, and ends with its last child. That returns its memory, and
 gives later children other addresses, which an exploit has to guess.
@@ -72,8 +73,11 @@ class _Parent:
         if not message:
             self._watched.remove(self._requests.fileno())
             return
-        kind, (status, *streams), own_pid = message.decode(), descriptors, os.getpid()
+        kind, *locale = message.decode().split()
+        (status, *streams), own_pid = descriptors, os.getpid()
         render_child.prepare(kind)
+        if locale:
+            render_child.prepare_language(locale[0])
         # A garbage collection in the child would copy the pages of these objects.
         gc.freeze()
         scratch = None
@@ -87,7 +91,7 @@ class _Parent:
             os.close(status)
         else:
             if not pid:
-                _run_child(kind, streams, own_pid, scratch)
+                _run_child(kind, locale, streams, own_pid, scratch)
             if scratch:
                 self._scratches[pid] = scratch
             self._children[pid] = status
@@ -115,7 +119,11 @@ def _send(descriptor: int, text: str) -> None:
 
 
 def _run_child(
-    kind: str, streams: Sequence[int], parent_pid: int, scratch: Scratch | None
+    kind: str,
+    locale: Sequence[str],
+    streams: Sequence[int],
+    parent_pid: int,
+    scratch: Scratch | None,
 ) -> NoReturn:
     """Render the file on stdin, which follows a line with its path in JSON."""
     try:
@@ -127,6 +135,8 @@ def _run_child(
         render_child.limit_resources(kind)
         if scratch:
             os.chdir(scratch.path)
+        if locale:
+            render_child.set_locale(*locale)
         if os.getppid() == parent_pid:
             render_child.render_input(kind, json.loads(sys.stdin.buffer.readline()))
     except Exception:  # noqa: BLE001 - the frontend reports it

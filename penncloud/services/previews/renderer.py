@@ -11,6 +11,7 @@ from typing import Any, ClassVar, Final, Literal, Protocol
 
 from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import NEUTRAL, Locale, reader_locale, tr
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.previews.forking import MAX_OUTPUT_BYTES, Child, Forker
 from penncloud.services.previews.libreoffice import find_installation
@@ -34,10 +35,10 @@ _MAX_CONVERSIONS: Final = 32
 _MAX_CONVERSIONS_PER_CLIENT: Final = 3
 _CONVERSION_TIMEOUT_S: Final = 100.0
 _PROBLEMS: Final = {
-    CANNOT_RENDER: "this file is damaged, or its format is not supported",
-    TOO_LARGE: "this file is too large for a preview, or damaged",
-    HAS_PASSWORD: "this file has a password",
-    OLD_FORMAT: "this file has an older format than its name says",
+    CANNOT_RENDER: tr("this file is damaged, or its format is not supported"),
+    TOO_LARGE: tr("this file is too large for a preview, or damaged"),
+    HAS_PASSWORD: tr("this file has a password"),
+    OLD_FORMAT: tr("this file has an older format than its name says"),
 }
 
 Kind = Literal[
@@ -50,6 +51,11 @@ class CannotRender(PennCloudError):
 
     The message tells which.
     """
+
+    @classmethod
+    def from_stored(cls, problem: str) -> CannotRender:
+        """Return the error for its English text, with a message that can be translated."""
+        return cls(next((each for each in _PROBLEMS.values() if each == problem), problem))
 
 
 class RenderingFailed(PennCloudError):
@@ -90,7 +96,10 @@ class Renderer:
 
         Raises CannotRender, RenderingFailed, QueueFull, and the errors of `content`.
         """
-        return await self._queue.run(client, client, lambda: self._render(kind, path, content))
+        locale = reader_locale.get() if kind in ("text", "office") else NEUTRAL
+        return await self._queue.run(
+            client, client, lambda: self._render(kind, path, content, locale=locale)
+        )
 
     def lack_for_conversion(self, component: str) -> Literal["", "libreoffice", "confinement"]:
         """Return what this machine lacks to convert the files of a component of LibreOffice."""
@@ -137,9 +146,10 @@ class Renderer:
         path: str,
         content: AsyncGenerator[bytes, None],
         timeout_s: float = _TIMEOUT_S,
+        locale: Locale = NEUTRAL,
     ) -> bytes:
         try:
-            child = _forker_of(self._reactor).fork(kind)
+            child = _forker_of(self._reactor).fork(kind, locale)
         except OSError as error:
             raise RenderingFailed(f"cannot start a process: {error}") from error
         timeout = self._reactor.callLater(timeout_s, child.kill)

@@ -7,9 +7,12 @@ from html import escape
 from itertools import islice
 from typing import Final
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.formats.csv_tables import decode_table, read_rows
+from penncloud.services.previews import remarks
 
 # Browsers lay out a table as a whole, which takes seconds for more cells.
+_LABEL: Final = tr("Table")
 MAX_ROWS: Final = 2000
 MAX_COLUMNS: Final = 100
 MAX_CELLS: Final = 30_000
@@ -28,8 +31,7 @@ def render_table(content: bytes, *, is_cut: bool = False) -> str:
     widest = max(map(len, rows))
     width = min(widest, MAX_COLUMNS)
     height = min(MAX_ROWS, MAX_CELLS // width)
-    limits = [f"{height:,} rows"] * (len(rows) > height) + [f"{width} columns"] * (widest > width)
-    note = f"Only the first {' and '.join(limits)} are shown. Download the file to see all of it."
+    note = _note(height if len(rows) > height else 0, width if widest > width else 0)
     head, *body = (row[:width] + [""] * (width - len(row)) for row in rows[:height])
     kinds = [' class="number"' * _has_numbers(body, column) for column in range(width)]
 
@@ -41,11 +43,33 @@ def render_table(content: bytes, *, is_cut: bool = False) -> str:
         return f"<tr>{''.join(parts)}</tr>"
 
     return (
-        (f'<p class="problem">{note}</p>' if limits else "")
-        + '<div class="sheet" tabindex="0" role="group" aria-label="Table"><table>'
+        (remarks.paragraph("problem", note) if note else "")
+        + f'<div class="sheet" tabindex="0" role="group" aria-label="{remarks.escaped(_LABEL)}"><table>'
         + f"<thead>{line('th', head)}</thead><tbody>{''.join(line('td', row) for row in body)}</tbody>"
         + "</table></div>"
     )
+
+
+def _note(height: int, width: int) -> str:
+    """Tell where a table is cut. 0 stands for a direction in which it is whole."""
+    rows = Number(height, has_commas=True)
+    if height and width:
+        return tr(
+            "Only the first {rows} rows and {columns} columns are shown."
+            " Download the file to see all of it.",
+            rows=rows,
+            columns=width,
+        )
+    if height:
+        return tr(
+            "Only the first {rows} rows are shown. Download the file to see all of it.", rows=rows
+        )
+    if width:
+        return tr(
+            "Only the first {columns} columns are shown. Download the file to see all of it.",
+            columns=width,
+        )
+    return ""
 
 
 def _has_numbers(rows: list[list[str]], column: int) -> bool:

@@ -13,8 +13,10 @@ from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_for_filename
 from pygments.util import ClassNotFound
 
+from penncloud.platform.i18n import message_of
 from penncloud.services.formats import markdown
 from penncloud.services.formats.charsets import decode_unlabelled
+from penncloud.services.previews import remarks
 from penncloud.services.previews.notebooks import BadNotebook, render_notebook
 from penncloud.services.previews.tables import render_table
 
@@ -51,9 +53,9 @@ def _render_notebook(path: str, text: str) -> str:
     try:
         return render_notebook(text, partial(_file_url, path))
     except BadNotebook as error:
-        problem = str(error)
+        problem = message_of(error)
     source = "" if "\0" in text else f'<pre class="source">{escape(text[:_MAX_SOURCE_CHARS])}</pre>'
-    return f'<p class="problem">{escape(problem)}</p>{source}'
+    return remarks.paragraph("problem", problem) + source
 
 
 def _render_source(name: str, text: str) -> str:

@@ -26,6 +26,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.web.core.application import Application
@@ -72,7 +73,7 @@ __all__ = [
 
 
 def mount(app: Application, context: WebContext) -> None:
-    context.navigation.add("Files", "/files", icon="files")
+    context.navigation.add(tr("Files"), "/files", icon="files")
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: FILE_ROWS.row(session.name)))
     context.events.add("share", ShareTopic(context.cloud.files))

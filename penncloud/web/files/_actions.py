@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import Number, tr, translate
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT, FilesError
 from penncloud.services.files.writing.editing import BatchResult
@@ -18,6 +19,7 @@ from penncloud.web.files._entries import (
     breadcrumbs,
     describe,
     describe_error,
+    path_text,
     upload_id,
     url_of,
 )
@@ -79,7 +81,7 @@ class Actions(FilePages):
                 request,
                 "files/moved.html",
                 ended=ended,
-                problem=" ".join(sentence(error) for _, error in result.failed[:20]),
+                problem=" ".join(translate(sentence(error)) for _, error in result.failed[:20]),
                 problem_status=409,
                 folder_url=url_of((await home.folder(target)).names),
             )
@@ -112,24 +114,24 @@ class Actions(FilePages):
         folder = await home.folder(arguments.folder)
         inside = await list_sorted(home, arguments.folder, "name", limit=PAGE_ENTRIES)
         if not arguments.items:
-            raise WebError(400, "Select files or folders first.")
+            raise WebError(400, tr("Select files or folders first."))
         action = request.form().text("do", "")
         # Only the pages of earlier releases send "delete".
         if action not in {"share", "rename", "move", "copy", "delete"}:
-            raise WebError(400, "Unknown action.")
+            raise WebError(400, tr("Unknown action."))
         if action in {"share", "rename"} and len(arguments.items) > 1:
-            raise WebError(400, "Select only one file or folder.")
+            raise WebError(400, tr("Select only one file or folder."))
         if action == "share":
             query = urlencode({"folder": arguments.folder, "name": arguments.items[0].name})
             return see_other(request, f"/file/share?{query}")
         chosen = {item.name for item in arguments.items}
         above = (ROOT, *(each for each, _ in folder.path))
         targets = [
-            {"id": each, "path": " / ".join(["Files", *folder.names[:depth]])}
+            {"id": each, "path": path_text(folder.names[:depth])}
             for depth, each in enumerate(above[:-1])
         ]
         targets += [
-            {"id": entry.id, "path": " / ".join(["Files", *folder.names, entry.name])}
+            {"id": entry.id, "path": path_text([*folder.names, entry.name])}
             for entry in inside.entries
             if entry.is_folder and entry.name not in chosen
         ]
@@ -160,8 +162,16 @@ class Actions(FilePages):
             }
             return json_response(request, response | ({"ended": ended} if ended else {}))
         if result.failed:
-            text = " ".join(sentence(error) for _, error in result.failed[:20])
-            raise WebError(409, f"{len(result.done)} done, {len(result.failed)} failed: {text}")
+            text = " ".join(translate(sentence(error)) for _, error in result.failed[:20])
+            raise WebError(
+                409,
+                tr(
+                    "{done} done, {failed} failed: {reasons}",
+                    done=Number(len(result.done)),
+                    failed=Number(len(result.failed)),
+                    reasons=text,
+                ),
+            )
         folder = await self._home(request).folder(arguments.folder)
         undo = urlencode([("trashed", each) for each in result.trash_ids[:_MAX_UNDONE]])
         return see_other(request, url_of(folder.names) + (undo and f"?{undo}"))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from urllib.parse import SplitResult, parse_qs, urlencode
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.home.addresses import Address, parse_address
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.web.core.application import see_other
@@ -22,7 +22,7 @@ class Addresses(FilePages):
     async def show(self, request: WebRequest, owner: str, entry_id: str) -> bytes:
         address = parse_address(f"{owner}/{entry_id}")
         if address is None:
-            raise WebError(404, "This is not the address of a file or folder.")
+            raise WebError(404, tr("This is not the address of a file or folder."))
         return await self.follow(request, address, has_viewer="download" not in _query(request))
 
     async def follow(self, request: WebRequest, address: Address, *, has_viewer: bool) -> bytes:
@@ -30,7 +30,7 @@ class Addresses(FilePages):
         home = self._home(request)
         found = await if_exists(home.find_address(address))
         if found is None and not request.wants_page:
-            raise WebError(404, "This does not exist, or is not shared with you.")
+            raise WebError(404, tr("This does not exist, or is not shared with you."))
         if found is None:
             request.setResponseCode(404)
             return self._context.page(
@@ -52,7 +52,7 @@ class Addresses(FilePages):
         return LinkPreview(
             "files" if entry.is_folder else "file",
             entry.name,
-            f"{kind_text(entry)}, {size_text(entry.size)}",
+            f"{kind_text(entry)}, {Size(entry.size)}",
             "" if entry.hides_view else describe(entry, folder.names)["thumbnail"],
         )
 

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, Item, NoSuchEntry
 from penncloud.web.core.errors import WebError
@@ -42,7 +43,7 @@ class Arguments(msgspec.Struct):
     def selected(self) -> list[Item]:
         """Return the selected files and folders. Raises WebError if there are none."""
         if not self.items:
-            raise WebError(400, "Select files or folders first.")
+            raise WebError(400, tr("Select files or folders first."))
         return [Item(self.folder, item.name, parse_version(item.version)) for item in self.items]
 
     def single(self) -> Item:
@@ -72,7 +73,13 @@ def read_arguments(request: WebRequest, max_items: int = MAX_ITEMS) -> Arguments
             ids=form.all("id"),
         )
     if len(arguments.items) > max_items or len(arguments.ids) > max_items:
-        raise WebError(400, f"At most {max_items} files and folders can be selected at a time.")
+        raise WebError(
+            400,
+            tr(
+                "At most {max_items} files and folders can be selected at a time.",
+                max_items=max_items,
+            ),
+        )
     return arguments
 
 
@@ -80,7 +87,7 @@ async def existing_entry(home: Home, folder_id: str, name: str) -> Entry:
     """Return a file or folder. Raises NoSuchEntry."""
     entry = await home.find(folder_id, name)
     if entry is None:
-        raise NoSuchEntry(f"“{name}” does not exist")
+        raise NoSuchEntry(tr("“{name}” does not exist", name=name))
     return entry
 
 
@@ -88,7 +95,7 @@ async def folder_at(home: Home, path: str) -> str:
     """Return the id of the folder with this path. Raises NoSuchEntry."""
     found = await home.resolve(names_of(path.strip().lstrip("/")))
     if not isinstance(found, Folder):
-        raise NoSuchEntry(f"“{path}” is not a folder")
+        raise NoSuchEntry(tr("“{path}” is not a folder", path=path))
     return found.id
 
 
@@ -98,5 +105,5 @@ def parse_version(text: str) -> int | None:
         return None
     version = parse_number(text)
     if version is None:
-        raise WebError(400, "Invalid version.")
+        raise WebError(400, tr("Invalid version."))
     return version

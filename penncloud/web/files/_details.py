@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry
@@ -39,6 +40,7 @@ class Details(FilePages):
             folder_url=url_of(folder.names),
             entry=describe(entry, folder.names),
             kind=kind_text(entry),
+            exact_size=Number(entry.size, has_commas=True),
             # The current content was stored when the latest version was replaced.
             versions=versions[::-1],
             is_owner=not owner,
@@ -60,7 +62,7 @@ class Details(FilePages):
                 is_shown = bool(request.query.text("view", ""))
                 await send_content(request, home, version.of(entry), is_shown)
                 return None
-        raise NoSuchEntry("this version has been deleted")
+        raise NoSuchEntry(tr("this version has been deleted"))
 
     async def restore(self, request: WebRequest) -> bytes:
         """Restore an earlier version, and return to the page."""

@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.home.home import Home, share_of
 from penncloud.services.files.tree.entries import Denied, Entry, Use
 from penncloud.services.files.tree.reading import Reader
@@ -96,7 +97,7 @@ def _requested_range(request: WebRequest, entry: Entry, etag: str) -> Range | No
     except NotSatisfiable as error:
         raise WebError(
             416,
-            "The requested range is beyond the end of the file.",
+            tr("The requested range is beyond the end of the file."),
             {"content-range": f"bytes */{entry.size}"},
         ) from error
 

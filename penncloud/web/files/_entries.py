@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files.home.addresses import PREFIX, address_of
 from penncloud.services.files.home.home import Home
@@ -68,15 +68,16 @@ _ARCHIVES: Final = frozenset(
 )
 
 # By icon
+ROOT_LABEL: Final = tr("Files")
 _KINDS: Final = {
-    "folder": "Folder",
-    "file": "File",
-    "text": "Text",
-    "pdf": "Document",
-    "image": "Image",
-    "audio": "Audio",
-    "video": "Video",
-    "archive": "Archive",
+    "folder": tr("Folder"),
+    "file": tr("File"),
+    "text": tr("Text"),
+    "pdf": tr("Document"),
+    "image": tr("Image"),
+    "audio": tr("Audio"),
+    "video": tr("Video"),
+    "archive": trc("kind of file", "Archive"),
 }
 
 
@@ -102,14 +103,14 @@ def breadcrumbs(folder: Folder) -> list[tuple[str, str]]:
     """Return name and address of each folder from the root to this one."""
     names = folder.names
     parents = [(name, url_of(names[: depth + 1])) for depth, name in enumerate(names)]
-    return [("Files", "/files/"), *parents]
+    return [(ROOT_LABEL, "/files/"), *parents]
 
 
 def upload_id(request: WebRequest) -> str:
     """Return the upload id in the query string, or "". Raises WebError if it is invalid."""
     upload = request.query.text("upload", "")
     if upload and not _UPLOAD_ID.fullmatch(upload):
-        raise WebError(400, "Invalid upload id.")
+        raise WebError(400, tr("Invalid upload id."))
     return upload
 
 
@@ -171,7 +172,7 @@ def describe(
         "thumbnail": f"{url}?thumbnail={entry.blob.id}" if has_thumbnail(entry) else "",
         "picture": f"{url}?picture={entry.blob.id}",
         "size": entry.size,
-        "size_text": size_text(entry.size),
+        "size_text": str(Size(entry.size)),
         "modified": iso_time(entry.modified),
         "modified_text": time_text(entry.modified),
     }
@@ -183,9 +184,9 @@ async def describe_found(home: Home, found: Sequence[tuple[Folder, Entry]]) -> l
     return [
         describe(entry, folder.names, stored_by=address.owner)
         | {
-            "folder": folder.names[-1] if folder.names else "Files",
+            "folder": folder.names[-1] if folder.names else ROOT_LABEL,
             "folder_id": folder.id,
-            "folder_path": " / ".join(("Files", *folder.names)),
+            "folder_path": path_text(folder.names),
             "folder_url": url_of(folder.names),
         }
         for (folder, entry), address in zip(found, addresses, strict=True)
@@ -245,9 +246,13 @@ def icon(name: str, is_folder: bool) -> str:
     return family if family in ("image", "audio", "video", "text") else "file"
 
 
+def path_text(names: Sequence[str]) -> str:
+    return " / ".join((translate(ROOT_LABEL), *names))
+
+
 def kind_text(entry: Entry) -> str:
     """Return what an entry is, for example "Image (JPG)"."""
-    kind = _KINDS[icon(entry.name, entry.is_folder)]
+    kind = translate(_KINDS[icon(entry.name, entry.is_folder)])
     _, dot, extension = entry.name.rpartition(".")
     return f"{kind} ({extension.upper()})" if dot and not entry.is_folder else kind
 

@@ -11,6 +11,7 @@ from attrs import frozen
 from markupsafe import Markup
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
@@ -24,8 +25,8 @@ from penncloud.services.files.tree.paths import DOWNLOAD
 from penncloud.web.core.application import json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.languages import reader
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.files._addresses import Addresses
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
@@ -93,7 +94,7 @@ class FolderPages(FilePages):
 
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:
         home = self._home(request)
-        key = request.login.name, request.uri, wants_hidden(request), reader_zone.get()
+        key = request.login.name, request.uri, wants_hidden(request), reader()
         address = parse_address(request.query.text("id", ""))
         try:
             found = await self._pages.get(key, partial(self._find, request, home, path, address))
@@ -104,7 +105,7 @@ class FolderPages(FilePages):
         if isinstance(found, _Page):
             return self._respond(request, found)
         if path.endswith("/"):
-            raise WebError(404, "There is no such folder.")
+            raise WebError(404, tr("There is no such folder."))
         folder = tuple(names_of(path)[:-1])
         [address] = await home.addresses([found])
         file = describe(found, folder, stored_by=address.owner)
@@ -122,7 +123,7 @@ class FolderPages(FilePages):
         await home.read_ahead(names_of(path), DOWNLOAD)
         found = await home.resolve(names_of(path))
         if address is not None and address != address_of(address.owner, found.id):
-            raise NoSuchEntry("this path leads to something else")
+            raise NoSuchEntry(tr("this path leads to something else"))
         if isinstance(found, Entry):
             valid_until(0)  # Reading a file with its content is as fast as asking for stamps.
             return found
@@ -134,10 +135,10 @@ class FolderPages(FilePages):
 
     async def _render(self, items: list[_Item]) -> Markup:
         macros: Any = self._context.templates.get_template("files/parts.html").module
-        zone, rows = reader_zone.get(), []
+        shown_for, rows = reader(), []
         async for some in paced(self._context.environment, chunks(items, _ROWS_PER_STEP)):
             for item in some:
-                key = item.entry.folder, item.entry.id, zone
+                key = item.entry.folder, item.entry.id, shown_for
                 row = self._rows.get(key, item)
                 if row is None:
                     row = macros.row(item.described())
@@ -262,5 +263,5 @@ def _order(request: WebRequest) -> tuple[Order, bool]:
     orders: dict[str, Order] = {"": "name", "name": "name", "size": "size", "modified": "modified"}
     order = orders.get(request.query.text("sort", ""))
     if order is None:
-        raise WebError(400, "Files can be sorted by name, size and modified.")
+        raise WebError(400, tr("Files can be sorted by name, size and modified."))
     return order, request.query.text("order", "") == "descending"

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 import msgspec
 from msgspec import Meta
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.home import Home
@@ -105,7 +105,7 @@ class Editor(FilePages):
             content=note.content if note else StoredText(),
             can_edit=note.entry.can_change if note else await home.can_edit(folder.id),
             has_preview=name.lower().endswith(_FORMATTED),
-            limit=size_text(MAX_NOTE_BYTES),
+            limit=Size(MAX_NOTE_BYTES),
         )
 
     async def save(self, request: WebRequest) -> bytes:
@@ -138,7 +138,7 @@ class Editor(FilePages):
         try:
             html = await self._context.renderer.render(request.login.name, "text", url, content())
         except CannotRender as error:
-            raise WebError(422, f"There is no preview: {error}.") from error
+            raise WebError(422, tr("There is no preview: {reason}.", reason=error)) from error
         return json_response(request, {"html": html.decode()})
 
 

@@ -13,6 +13,7 @@ from attrs import frozen
 from markupsafe import Markup
 from twisted.logger import Logger
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.files.contents.pictures import StoredPdf
 from penncloud.services.files.tree.entries import Entry
@@ -54,7 +55,7 @@ class OfficeView:
     async def page_values(self) -> dict[str, Any]:
         """Return the values for the template. `kind` is empty if the file cannot be shown."""
         if self._file["size"] > MAX_OFFICE_BYTES:
-            return {"kind": "", "reason": "Office files above 100 MB have no preview."}
+            return {"kind": "", "reason": tr("Office files above 100 MB have no preview.")}
         component = component_for(self._file["name"])
         lack = self._renderer.lack_for_conversion(component)
         choice = "text" if lack else self._request.query.text("as", "")
@@ -89,7 +90,7 @@ class OfficeView:
     async def _convert(self) -> bytes:
         component, content = component_for(self._file["name"]), self._content
         if self._file["size"] > MAX_OFFICE_BYTES or self._renderer.lack_for_conversion(component):
-            raise WebError(404, "This server cannot show the pages of this file.")
+            raise WebError(404, tr("This server cannot show the pages of this file."))
         try:
             return await self._renderer.convert(
                 self._client, component, content.read(MAX_OFFICE_BYTES), content.stored_pdf
@@ -97,8 +98,8 @@ class OfficeView:
         except CannotRender as error:
             raise WebError(404, sentence(error)) from error
         except QueueFull as error:
-            raise WebError(429, "The server is converting too many other files.") from error
+            raise WebError(429, tr("The server is converting too many other files.")) from error
         except RenderingFailed as error:
             _log.warn("LibreOffice has failed: {reason}", reason=str(error))
             # Not 503, after which clients would repeat the conversion.
-            raise WebError(404, "LibreOffice has failed, or has taken too long.") from error
+            raise WebError(404, tr("LibreOffice has failed, or has taken too long.")) from error

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.home.addresses import address_of
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT
@@ -42,7 +43,7 @@ class FilePicker(FilePages):
             folder=folder,
             link="/files/" if folder.id == ROOT else address_of(place.tree.user, folder.id).url,
             can_add=place.can_edit and "add" not in place.denied,
-            folders=((ROOT, "Files"), *folder.path),
+            folders=((ROOT, tr("Files")), *folder.path),
             entries=entries,
             only_folders=only_folders,
             cursor=cursor,

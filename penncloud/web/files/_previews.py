@@ -14,7 +14,7 @@ from urllib.parse import quote, urlencode
 
 from markupsafe import Markup
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import PictureKind, Pictures
 from penncloud.services.files.home.home import Home, share_of
@@ -65,7 +65,7 @@ async def requested_preview(
             if isinstance(home, Home) and query.text("version", ""):
                 entry = _requested_version(request, await home.versions(entry)).of(entry)
             if blob_id != entry.blob.id:
-                raise WebError(404, "This file has been changed.")
+                raise WebError(404, tr("This file has been changed."))
             return await picture_response(context, request, home, entry, kind)
     return None
 
@@ -87,7 +87,7 @@ async def _page_with_versions(
         query = urlencode({"folder": entry.folder, "name": entry.name, "number": version.number})
         file = file | {
             "size": version.size,
-            "size_text": size_text(version.size),
+            "size_text": str(Size(version.size)),
             "view": f"/file/version?{query}&view=1",
             "version_url": f"/file/version?{query}",
             "picture": f"{file['url']}?picture={version.blob.id}&version={version.number}",
@@ -112,7 +112,7 @@ def _requested_version(request: WebRequest, versions: Sequence[FileVersion]) -> 
     for version in versions:
         if version.number == number:
             return version
-    raise WebError(404, "This version has been deleted or restored.")
+    raise WebError(404, tr("This version has been deleted or restored."))
 
 
 async def picture_response(
@@ -133,7 +133,7 @@ async def picture_response(
     try:
         picture = await pictures.get(_client(request), home, entry, kind)
     except CannotRender as error:
-        raise WebError(404, f"There is no preview: {error}.", caching) from error
+        raise WebError(404, tr("There is no preview: {reason}.", reason=error), caching) from error
     request.setHeader("cache-control", caching["cache-control"])
     request.setHeader("content-type", "image/webp")
     return picture

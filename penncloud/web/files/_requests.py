@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.access_requests import AccessRequests
 from penncloud.services.files.home.addresses import Address, parse_address
 from penncloud.services.files.tree.entries import if_exists
@@ -34,7 +35,7 @@ class RequestPages(FilePages):
         await self._cloud.sharing.origin(request.login.name, found[1])
         asker = self._user_name(request.query.text("user"))
         if not await self._cloud.accounts.exists(asker):
-            raise WebError(404, "This user does not exist.")
+            raise WebError(404, tr("This user does not exist."))
         [entry] = await describe_found(home, [found])
         return self._context.page(
             request,
@@ -53,7 +54,7 @@ class RequestPages(FilePages):
         address, asker = _address(form), self._user_name(form.text("user"))
         role, url = form.text("role"), f"/file/request?id={address.key}&user={asker}"
         if role not in {"view", "edit", "none"}:
-            raise WebError(400, "Choose whether to allow viewing or editing, or to decline.")
+            raise WebError(400, tr("Choose whether to allow viewing or editing, or to decline."))
         _, entry = await self._home(request).find_address(address)
         if role == "none":
             await self._requests.decline(request.login.name, address, asker)
@@ -69,5 +70,5 @@ class RequestPages(FilePages):
 def _address(form: Form) -> Address:
     address = parse_address(form.text("id"))
     if address is None:
-        raise WebError(400, "This is not the address of a file or folder.")
+        raise WebError(400, tr("This is not the address of a file or folder."))
     return address

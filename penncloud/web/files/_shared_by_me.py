@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.shares.links import Link, NoSuchLink
 from penncloud.services.files.shares.shares import NoSuchShare, Share
 from penncloud.services.files.sharing import Given
@@ -36,7 +37,7 @@ class SharedByMe(FilePages):
             has_teams=len(origins) > 1,
             cursor=page.after,
             is_first_page=not after,
-            done="Access removed" if request.query.text("removed", "") else "",
+            done=tr("Access removed") if request.query.text("removed", "") else "",
         )
 
     async def remove(self, request: WebRequest) -> bytes:

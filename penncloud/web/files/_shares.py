@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import date
@@ -11,6 +12,7 @@ from urllib.parse import quote, urlencode
 
 from msgspec import UNSET
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit, Read
@@ -85,7 +87,7 @@ class ShareDialog(FilePages):
                 entry = await self._entry(request, form)
                 users = user_names(form.text("user", ""), self._context.cluster.domains)
                 if not users:
-                    raise WebError(400, "Enter a username.")
+                    raise WebError(400, tr("Enter a username."))
                 await sharing.share(
                     user,
                     entry,
@@ -124,7 +126,7 @@ class ShareDialog(FilePages):
                 with suppress(NoSuchLink):
                     await sharing.delete_link(user, form.text("token"))
             case _:
-                raise WebError(400, "Unknown action.")
+                raise WebError(400, tr("Unknown action."))
 
     async def _entry(self, request: WebRequest, form: Form) -> Entry:
         return await existing_entry(self._home(request), form.text("folder"), form.text("name"))
@@ -222,14 +224,14 @@ class LinkPages(FilePages):
         wants_content = wants_view or bool(request.query.text("download", ""))
         if not await is_unlocked(self._cloud, request, opened.link):
             if wants_content:
-                raise WebError(403, "Enter the password of the link first.")
+                raise WebError(403, tr("Enter the password of the link first."))
             return await self._password_page(request, opened)
         request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
         tree = opened.tree
         names = names_of(path)
         # Before the path is read, because another error would tell which names exist.
         if opened.link.can_upload and names:
-            raise WebError(404, "This page does not exist.")
+            raise WebError(404, tr("This page does not exist."))
         folder, found = await tree.walk(names, opened.entry.id)
         entry = opened.link.seen(found or opened.entry)
         if opened.link.can_upload:
@@ -253,7 +255,7 @@ class LinkPages(FilePages):
         except TooManyAttempts as error:
             return await self._password_page(request, opened, sentence(error))
         if not is_correct:
-            return await self._password_page(request, opened, "Incorrect password.")
+            return await self._password_page(request, opened, tr("Incorrect password."))
         await set_unlocked(self._cloud, request, opened.link)
         return see_other(request, f"/s/{token}")
 
@@ -263,7 +265,7 @@ class LinkPages(FilePages):
         if not opened.link.accepts_files or not await is_unlocked(
             self._cloud, request, opened.link
         ):
-            raise WebError(403, "You can't upload files here.")
+            raise WebError(403, tr("You can't upload files here."))
         request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
         form = FormUpload(request, Uploads(opened.require(Edit).tree).start, opened.entry.id)
         stored = await form.receive()
@@ -354,6 +356,6 @@ def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:
 def parse_day(text: str) -> date | None:
     """Return a date, or None for an empty text. Raises WebError."""
     try:
-        return date.fromisoformat(text) if text else None
+        return date.fromisoformat(unicodedata.normalize("NFKC", text).strip()) if text else None
     except ValueError as error:
-        raise WebError(400, "Enter the date as YYYY-MM-DD.") from error
+        raise WebError(400, tr("Enter the date as YYYY-MM-DD.")) from error

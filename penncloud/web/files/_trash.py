@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.history.trash import TrashedEntry, TrashPage
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import is_shown
@@ -75,7 +76,7 @@ class TrashActions(FilePages):
         if errors:
             raise errors[0]
         if not restored:
-            raise WebError(400, "Select files or folders first.")
+            raise WebError(400, tr("Select files or folders first."))
         if request.form().text("undo", ""):
             folder = await home.folder(restored[0].folder)
             return see_other(request, url_of(folder.names))
@@ -85,7 +86,7 @@ class TrashActions(FilePages):
         """Delete some entries forever."""
         arguments = read_arguments(request)
         if not arguments.ids:
-            raise WebError(400, "Select files or folders first.")
+            raise WebError(400, tr("Select files or folders first."))
         if team := await self._team(request):
             prefix = team.place.seen_id("")
             await team.delete_forever([each.removeprefix(prefix) for each in arguments.ids])

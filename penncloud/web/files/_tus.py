@@ -24,6 +24,7 @@ from base64 import b64decode
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import EXPIRE_S, PartialUpload, PartialUploads
 from penncloud.services.files.tree.entries import AlreadyStored, Changed, NameTaken, clean_name
@@ -64,7 +65,13 @@ class Tus(FilePages):
         _check_version(request)
         size = _number(request, "upload-length")
         if size > self._max_upload_bytes:
-            raise WebError(413, f"The maximum is {self._max_upload_bytes:,} bytes.")
+            raise WebError(
+                413,
+                tr(
+                    "The maximum is {limit} bytes.",
+                    limit=Number(self._max_upload_bytes, has_commas=True),
+                ),
+            )
         uploads = self._uploads(request)
         metadata = request.getHeader("upload-metadata") or ""
         home = self._home(request)
@@ -101,7 +108,7 @@ class Tus(FilePages):
         except PennCloudError as error:
             if error.retryable:
                 # After other errors, clients start again from the beginning.
-                raise WebError(423, "The upload is temporarily unavailable.") from error
+                raise WebError(423, tr("The upload is temporarily unavailable.")) from error
             raise
         request.setHeader("upload-offset", str(offset))
         request.setHeader("upload-length", str(length))
@@ -111,9 +118,11 @@ class Tus(FilePages):
         _check_version(request)
         # For clients that cannot send PATCH.
         if request.method == b"POST" and request.getHeader("x-http-method-override") != "PATCH":
-            raise WebError(405, "This address does not support that method.", {"allow": "PATCH"})
+            raise WebError(
+                405, tr("This address does not support that method."), {"allow": "PATCH"}
+            )
         if request.getHeader("content-type") != _CONTENT_TYPE:
-            raise WebError(415, f"The content type must be {_CONTENT_TYPE}.")
+            raise WebError(415, tr("The content type must be {type}.", type=_CONTENT_TYPE))
         offset = _number(request, "upload-offset")
         try:
             await self._receive(request, await self._uploads(request).find(upload_id), offset)
@@ -172,7 +181,7 @@ async def _new_file(home: Home, header: str) -> NewFile:
             {name: [b64decode("".join(value), validate=True).decode()] for name, *value in pairs}
         )
     except ValueError as error:
-        raise WebError(400, "The header Upload-Metadata is invalid.") from error
+        raise WebError(400, tr("The header Upload-Metadata is invalid.")) from error
     name = clean_name(metadata.text("filename", ""))
     if folder_id := metadata.text("folder", ""):
         await home.folder(folder_id)
@@ -190,11 +199,15 @@ def _check_version(request: WebRequest) -> None:
     request.setHeader("tus-resumable", _VERSION)
     if request.getHeader("tus-resumable") != _VERSION:
         headers = {"tus-version": _VERSION}
-        raise WebError(412, f"Only version {_VERSION} of the protocol tus is supported.", headers)
+        raise WebError(
+            412,
+            tr("Only version {version} of the protocol tus is supported.", version=_VERSION),
+            headers,
+        )
 
 
 def _number(request: WebRequest, header: str) -> int:
     number = parse_number(request.getHeader(header) or "")
     if number is None:
-        raise WebError(400, f"The header {header.title()} must be a number.")
+        raise WebError(400, tr("The header {header} must be a number.", header=header.title()))
     return number

@@ -16,6 +16,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, Number, tr
 from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import ROOT, AlreadyStored, Entry, FilesError
@@ -126,15 +127,20 @@ class FormUpload:
                 for event in parser.feed(piece):
                     await self._process(event)
             if not parser.is_complete:
-                raise WebError(400, "The form was incomplete.")
+                raise WebError(400, tr("The form was incomplete."))
         finally:
             self._abort()
         self._check_token()
         if self.errors:
-            message = f"{self.stored} stored, {len(self.errors)} failed: "
-            raise WebError(409, message + " ".join(self.errors[:_MAX_ERRORS_SHOWN]))
+            message = tr(
+                "{stored} stored, {failed} failed: {reasons}",
+                stored=Number(self.stored),
+                failed=Number(len(self.errors)),
+                reasons=Listed.of(self.errors[:_MAX_ERRORS_SHOWN], " "),
+            )
+            raise WebError(409, message)
         if not self.stored:
-            raise WebError(400, "No file was selected.")
+            raise WebError(400, tr("No file was selected."))
         return self.stored
 
     async def _process(self, event: PartEvent) -> None:
@@ -160,7 +166,7 @@ class FormUpload:
     async def _part_begins(self, part: PartBegins) -> None:
         if part.filename is None:
             if len(self.fields) >= _MAX_FIELDS:
-                raise WebError(400, "The form has too many fields.")
+                raise WebError(400, tr("The form has too many fields."))
             self._field, self._value = part.name, bytearray()
             return
         self._check_token()
@@ -178,7 +184,7 @@ class FormUpload:
         if self._value is not None:
             self._value += data
             if len(self._value) > _MAX_FIELD_BYTES:
-                raise WebError(400, "A field of the form is too long.")
+                raise WebError(400, tr("A field of the form is too long."))
         elif self._upload is not None:
             self._digest.update(data)
             await self._upload.write(data)
@@ -211,13 +217,13 @@ def modified_time(fields: Form) -> float | None:
     if not text:
         return None
     if not (_TIME.fullmatch(text) and _MIN_TIME <= float(text) <= _MAX_TIME):
-        raise WebError(400, "The field “modified” must be a time in seconds since 1970.")
+        raise WebError(400, tr("The field “modified” must be a time in seconds since 1970."))
     return float(text)
 
 
 def _check_size(size_bytes: int, expected: int) -> None:
     if expected not in (-1, size_bytes):
-        raise WebError(400, "The upload was incomplete. Please try again.")
+        raise WebError(400, tr("The upload was incomplete. Please try again."))
 
 
 @contextmanager

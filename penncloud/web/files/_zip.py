@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import Final
 
+from penncloud.platform.i18n import Number, tr, translate
 from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home, list_all, share_of
@@ -41,7 +42,7 @@ class ZipDownloads(FilePages):
         """Send the folder with the id `folder`."""
         home = self._home(request)
         folder = await home.folder(request.query.text("folder"))
-        name = folder.names[-1] if folder.names else "Files"
+        name = folder.names[-1] if folder.names else translate(tr("Files"))
         found = await home.lookup(folder.names)
         root = Entry(folder.id, name, "folder", found.modified, denied=found.denied)
         await send_zip(request, home, name, [root])
@@ -54,7 +55,7 @@ class ZipDownloads(FilePages):
         selected = [
             await existing_entry(home, folder.id, item.name) for item in arguments.selected()
         ]
-        name = folder.names[-1] if folder.names else "Files"
+        name = folder.names[-1] if folder.names else translate(tr("Files"))
         if len(selected) == 1:
             name = selected[0].name
         await send_zip(request, home, name, selected)
@@ -131,14 +132,19 @@ async def _find_members(
             if count == MAX_MEMBERS:
                 raise WebError(
                     413,
-                    f"A zip file can have at most {MAX_MEMBERS:,} files. Download the folders one by one.",
+                    tr(
+                        "A zip file can have at most {limit} files. Download the folders one by one.",
+                        limit=Number(MAX_MEMBERS, has_commas=True),
+                    ),
                 )
             path = f"{parent_path}/{entry.name}"
             count, paths_bytes = count + 1, paths_bytes + len(path.encode())
             if paths_bytes > MAX_PATHS_BYTES or _is_too_long(path):
                 raise WebError(
                     413,
-                    "The folders are nested too deeply for a zip file. Download them one by one.",
+                    tr(
+                        "The folders are nested too deeply for a zip file. Download them one by one."
+                    ),
                 )
             if entry.is_folder:
                 folders.append((path, entry.id))

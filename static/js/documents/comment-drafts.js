@@ -1,5 +1,6 @@
 // The forms in which comments are being written. Their texts outlast a reload of the tab.
 
+import { isComposing } from "../i18n.js";
 import { forgotten } from "../app/privacy.js";
 import { Completion } from "../chat/completion.js";
 import { copyPart } from "./comment-cards.js";
@@ -60,7 +61,7 @@ export class Drafts {
   }
 
   #onKey(event, draft) {
-    if (event.defaultPrevented || event.isComposing) {
+    if (event.defaultPrevented || isComposing(event)) {
       return;
     }
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {

@@ -1,5 +1,6 @@
 // The panel with the threads, in the order of the text (web/files/templates/document-comments.html).
 
+import { isComposing } from "../i18n.js";
 import { EditorView } from "../../vendor/editor/libraries.mjs";
 import { act, showNotice } from "../notice.js";
 import { clearSeen } from "../notifications.js";
@@ -34,7 +35,7 @@ export class CommentPanel {
     toggle.disabled = false;
     toggle.addEventListener("click", () => (panel.hidden ? this.#open().focus() : this.#close()));
     panel.addEventListener("click", ({ target }) => this.#onClick(target));
-    panel.addEventListener("keydown", (event) => event.key === "Escape" && !event.defaultPrevented && !event.isComposing && view.focus());
+    panel.addEventListener("keydown", (event) => event.key === "Escape" && !event.defaultPrevented && !isComposing(event) && view.focus());
     addEventListener("hashchange", () => this.#followLink());
     document.addEventListener("news", () => this.#clearNotifications());
   }

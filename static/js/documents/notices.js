@@ -1,5 +1,6 @@
 // Tells whether everything is saved, and gives the user the text that cannot be.
 
+import { trc } from "../i18n.js";
 import { postJson } from "../http.js";
 import { showNotice } from "../notice.js";
 import { keep, kept } from "./outbox.js";
@@ -11,7 +12,7 @@ const UNREACHABLE_MS = 10_000;
 const REFUSED_KEY = `refused:${storageKey}`;
 
 const notice = (name) => root.querySelector(`[data-tells="${name}"]`);
-const sentence = (text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/[^.]$/, "$&.");
+const sentence = (text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/[^.。]$/, (last) => last + trc("the end of a sentence", "."));
 
 function setText(element, text) {
   if (element.textContent !== text) {

@@ -1,12 +1,14 @@
 // The list of the others who have the document open.
 
+import { tr } from "../i18n.js";
+
 const SHOWN_AVATARS = 3;
 
 export function labelOf({ name, is_guest: isGuest }) {
   if (!isGuest) {
     return name;
   }
-  return name ? `${name} (guest)` : "Guest";
+  return name ? tr("{name} (guest)", { name }) : tr("Guest");
 }
 
 function avatar(person) {
@@ -40,7 +42,7 @@ export function showPeople(root, shared, goTo) {
     if (names !== shown) {
       shown = names;
       button.hidden = !people.length;
-      button.title = button.ariaLabel = `Also here: ${people.map(labelOf).join(", ")}`;
+      button.title = button.ariaLabel = tr("Also here: {names}", { names: people.map(labelOf).join(", ") });
       button.replaceChildren(...people.slice(0, SHOWN_AVATARS).map(avatar), people.length > SHOWN_AVATARS ? `+${people.length - SHOWN_AVATARS}` : "");
       menu.replaceChildren(...[...shared.people].map(entry));
     }

@@ -2,8 +2,10 @@
 //
 // The methods take entries and the id of their folder, which need not be shown any more.
 
+import { numberText, tr, trc, trn } from "../i18n.js";
 import { postJson } from "../http.js";
 import { act, hideNotice, showNotice } from "../notice.js";
+import * as texts from "./change-texts.js";
 import { askName, choose } from "./dialogs.js";
 import { entryOf, showStar } from "./listing.js";
 
@@ -13,7 +15,6 @@ const BATCH = 100;
 const MAX_KEPT_ALIVE = 10;
 const MAX_REFUSALS = 5;
 
-const describe = (entries) => (entries.length === 1 ? `“${entries[0].name}”` : `${entries.length} items`);
 const itemsOf = (entries) => entries.map(({ name, version }) => ({ name, version }));
 const anyVersion = (entries) => entries.map(({ name }) => ({ name, version: "" }));
 const post = (url, json, count) => postJson(url, json, { keepalive: count <= MAX_KEPT_ALIVE });
@@ -45,9 +46,9 @@ export class Changes {
 
   delete(entries, folder) {
     // Folders that others share have ids with a colon. Before it, that of a team folder ends with "team".
-    const others = folder.includes("team:") ? "the team's trash" : "the owner's trash";
+    const others = folder.includes("team:") ? texts.trashedForTeam : texts.trashedForOwner;
     this.#takeAway(entries, folder, {
-      text: (some) => `${describe(some)} moved to ${folder.includes(":") ? others : "trash"}`,
+      text: folder.includes(":") ? others : texts.trashed,
       send: () => this.#send("/file/delete", entries, { folder }),
       undo: ({ trashIds }) => restore(trashIds),
     });
@@ -55,8 +56,8 @@ export class Changes {
 
   async askToMove(entries, folder) {
     const without = new Set(entries.map((entry) => entry.id));
-    const warning = (id) => (shareOf(id) === shareOf(folder) ? "" : "Files that move to another owner lose their shares and links.");
-    const target = await pickFolder({ title: `Move ${describe(entries)} to…`, action: "Move here", start: folder, without, refused: folder, warning });
+    const warning = (id) => (shareOf(id) === shareOf(folder) ? "" : tr("Files that move to another owner lose their shares and links."));
+    const target = await pickFolder({ title: texts.moveTitle(entries), action: tr("Move here"), start: folder, without, refused: folder, warning });
     if (target) {
       await this.move(entries, folder, target);
     }
@@ -66,7 +67,7 @@ export class Changes {
   async move(entries, folder, target) {
     if (shareOf(target.id) === shareOf(folder) || await acceptsEndings(entries, folder, target)) {
       this.#takeAway(entries, folder, {
-        text: (some) => `${describe(some)} moved to “${target.name}”`,
+        text: (some) => texts.moved(some, target.name),
         send: () => this.#send("/file/move", entries, { folder, target: target.id }),
         undo: ({ done }) => this.#send("/file/move", anyVersion(done), { folder: target.id, target: folder }),
       });
@@ -75,16 +76,16 @@ export class Changes {
 
   async askToCopy(entries, folder) {
     const without = new Set(entries.map((entry) => entry.id).filter(Boolean));
-    const target = await pickFolder({ title: `Copy ${describe(entries)} to…`, action: "Copy here", start: folder, without });
+    const target = await pickFolder({ title: texts.copyTitle(entries), action: tr("Copy here"), start: folder, without });
     if (target) {
-      showNotice(`Copying ${describe(entries)} to “${target.name}”…`);
+      showNotice(texts.copying(entries, target.name));
       this.#listing.clearSelection();
       try {
         // One at a time, because large files take a while.
         const { done } = await this.#listing.hold(this.#send("/file/copy", entries, { folder, target: target.id }, 1));
-        showNotice(`${describe(done)} copied to “${target.name}”`);
+        showNotice(texts.copied(done, target.name));
       } catch (error) {
-        showNotice(`That did not work. ${error.message}`);
+        showNotice(tr("That did not work. {reason}", { reason: error.message }));
       }
     }
   }
@@ -101,15 +102,15 @@ export class Changes {
   async rename(entry, folder, refused = {}) {
     const stored = this.confirmed([entry], folder).then(([each]) => each);
     const name = await askName({
-      title: "Rename", label: `New name for “${entry.name}”`, value: entry.name, action: "Rename", ...refused,
+      title: tr("Rename"), label: tr("New name for “{name}”", { name: entry.name }), value: entry.name, action: tr("Rename"), ...refused,
       act: (typed) => {
         if (typed !== entry.name) {
           if (this.#listing.rowsOf(folder, [{ name: typed }]).length) {
-            throw new Error(`“${typed}” already exists here.`);
+            throw new Error(tr("“{name}” already exists here.", { name: typed }));
           }
           const renamed = this.#setName(stored, folder, entry.name, typed);
           const undo = () => this.#setName(renamed.then((each) => ({ ...each, version: "" })), folder, typed, entry.name);
-          showNotice(`“${entry.name}” renamed to “${typed}”`, undo);
+          showNotice(tr("“{name}” renamed to “{newName}”", { name: entry.name, newName: typed }), undo);
         }
         return typed;
       },
@@ -165,7 +166,7 @@ export class Changes {
       }
     };
     this.#act({
-      text: isAdding ? `${describe(changed)} starred` : `Star removed from ${describe(changed)}`,
+      text: isAdding ? texts.starred(changed) : texts.unstarred(changed),
       apply: () => show(isAdding),
       revert: () => show(!isAdding),
       send: () => send(isAdding),
@@ -200,7 +201,7 @@ export class Changes {
     const [refused, trashIds] = [[], []];
     try {
       for (const [some, start] of batches(entries, size)) {
-        this.#page.showProgress(start ? `${start} of ${entries.length} done…` : "");
+        this.#page.showProgress(start ? tr("{done} of {total} done…", { done: numberText(start), total: numberText(entries.length) }) : "");
         const answer = await post(url, { ...options, items: itemsOf(some) }, some.length);
         refused.push(...answer.refused);
         trashIds.push(...answer.trash_ids);
@@ -210,13 +211,13 @@ export class Changes {
     }
     const names = new Set(refused.map((each) => each.name));
     const done = entries.filter((entry) => !names.has(entry.name));
-    const rest = refused.length > MAX_REFUSALS ? ` And ${refused.length - MAX_REFUSALS} more.` : "";
+    const rest = refused.length > MAX_REFUSALS ? ` ${trn("And {count} more.", "And {count} more.", refused.length - MAX_REFUSALS)}` : "";
     const reasons = refused.slice(0, MAX_REFUSALS).map((each) => each.error).join(" ") + rest;
     if (!done.length) {
       throw new Error(reasons);
     }
     if (refused.length) {
-      this.#page.showProblem(`${done.length} of ${entries.length} done. ${reasons}`);
+      this.#page.showProblem(tr("{done} of {total} done. {reasons}", { done: numberText(done.length), total: numberText(entries.length), reasons }));
     }
     return { done, trashIds };
   }
@@ -241,9 +242,9 @@ async function acceptsEndings(entries, folder, target) {
     return true;
   }
   const { value } = await choose({
-    title: `Move ${describe(entries)} to “${target.name}”?`,
-    text: ["The files get another owner, so these end:", ...endings.map((each) => `• ${each}`)].join("\n"),
-    choices: [["", "Cancel", "quiet"], ["move", "Move", "primary"]],
+    title: texts.moveQuestion(entries, target.name),
+    text: [tr("The files get another owner, so these end:"), ...endings.map((each) => `• ${each}`)].join("\n"),
+    choices: [["", tr("Cancel"), "quiet"], ["move", trc("verb", "Move"), "primary"]],
   });
   return value === "move";
 }

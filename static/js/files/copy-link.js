@@ -1,5 +1,6 @@
 // "Copy link" for files and folders.
 
+import { tr } from "../i18n.js";
 import { showNotice } from "../notice.js";
 
 /** Copy the lasting address with this path. If the browser refuses, show it. */
@@ -7,5 +8,5 @@ export async function copyLink(path) {
   const url = location.origin + path;
   // Only secure pages have the clipboard.
   const isCopied = await navigator.clipboard?.writeText(url).then(() => true, () => false);
-  showNotice(isCopied ? "Link copied. It works for everybody who has access." : `Copy this link: ${url}`);
+  showNotice(isCopied ? tr("Link copied. It works for everybody who has access.") : tr("Copy this link: {url}", { url }));
 }

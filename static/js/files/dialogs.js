@@ -1,5 +1,7 @@
 // Dialogs, from <dialog> elements in the page.
 
+import { tr } from "../i18n.js";
+
 /** Show `dialog` and return its value, or "" if it was cancelled. */
 function showModalDialog(dialog, focus) {
   return new Promise((resolve) => {
@@ -73,7 +75,7 @@ export function askName({ title, label, value = "", problem = "", action, act })
     input.value = value;
     const row = dialog.querySelector("[data-choices]");
     const submit = createButton("go", action, "primary");
-    const cancel = createButton("", "Cancel", "quiet");
+    const cancel = createButton("", tr("Cancel"), "quiet");
     cancel.type = "button";
     cancel.onclick = () => dialog.close();
     row.replaceChildren(cancel, submit);

@@ -1,5 +1,6 @@
 // Dragging: rows onto folders, and files and folders of the device onto the page.
 
+import { tr } from "../i18n.js";
 import { entryOf } from "./listing.js";
 
 const ROWS = "application/x-penncloud-files";
@@ -92,7 +93,7 @@ export function acceptDrops(hint, onDrop) {
       event.dataTransfer.dropEffect = "copy";
       const folder = folderAt(event);
       mark(folder);
-      hint.querySelector("span").textContent = folder ? `Drop to upload to “${folder.name}”` : "Drop to upload";
+      hint.querySelector("span").textContent = folder ? tr("Drop to upload to “{folder}”", { folder: folder.name }) : tr("Drop to upload");
     }
   });
   addEventListener("drop", (event) => {

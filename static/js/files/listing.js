@@ -1,5 +1,6 @@
 // List of files in a folder: loads rows while scrolling, and handles selection and keyboard.
 
+import { tr } from "../i18n.js";
 import { getJson } from "../http.js";
 import { showTime } from "../times.js";
 
@@ -316,7 +317,7 @@ export class Listing extends EventTarget {
     Object.assign(row.dataset, { name: entry.name, version: entry.version, kind: entry.kind, id: entry.id, details: entry.details });
     const box = checkboxOf(row);
     box.value = `${entry.version}:${entry.name}`;
-    box.setAttribute("aria-label", `Select ${entry.name}`);
+    box.setAttribute("aria-label", tr("Select {name}", { name: entry.name }));
     const link = row.querySelector(".name a");
     link.href = entry.page;
     if (entry.preview) {
@@ -332,7 +333,7 @@ export class Listing extends EventTarget {
     row.querySelector(".size").textContent = entry.size_text;
     showTime(row.querySelector("time"), new Date(entry.modified));
     for (const act of row.querySelectorAll(".act")) {
-      act.setAttribute("aria-label", `${act.getAttribute("aria-label")}${entry.name}`);
+      act.setAttribute("aria-label", act.getAttribute("aria-label").replaceAll("{name}", () => entry.name));
     }
     row.querySelector('[data-do="download"]').href = entry.download;
     row.querySelector('[data-do="download"]').hidden = Boolean(entry.hides_download);
@@ -470,8 +471,8 @@ export function showStar(row, isStarred) {
 /** Show who shares an entry with the user, or that the user shares it. */
 function showSharing(row, entry) {
   const note = row.querySelector(".name small");
-  const own = entry.is_shared ? "Shared" : "";
-  const others = entry.is_team_folder ? "Team folder" : `shared by ${entry.owner_name ?? entry.owner}`;
+  const own = entry.is_shared ? tr("Shared") : "";
+  const others = entry.is_team_folder ? tr("Team folder") : tr("shared by {owner}", { owner: entry.owner_name ?? entry.owner });
   note.classList.toggle("is-shared", entry.is_shared || entry.is_team_folder);
   note.textContent = entry.owner ? others : own;
 }

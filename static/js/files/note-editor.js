@@ -3,6 +3,7 @@
 // Unsaved text stays in the tab, with the ETag of the content from which it was made. So a reload loses nothing, and
 // does not hide that somebody else has saved meanwhile.
 
+import { tr } from "../i18n.js";
 import { postJson, userName } from "../http.js";
 
 const root = document.querySelector("[data-note]");
@@ -33,8 +34,8 @@ function storeDraft(draft) {
 
 function keepDraft() {
   storeDraft(hasChanges() ? { text: area.value, etag: file.etag } : null);
-  const warning = isKept ? "" : ", which a reload would lose";
-  find("state").textContent = hasChanges() ? `Unsaved changes${warning}` : "Saved";
+  const unsaved = isKept ? tr("Unsaved changes") : tr("Unsaved changes, which a reload would lose");
+  find("state").textContent = hasChanges() ? unsaved : tr("Saved");
 }
 
 function readDraft() {
@@ -83,7 +84,7 @@ async function save(asUtf8 = false) {
   isSaving = true;
   const text = area.value;
   showProblem("");
-  find("state").textContent = "Saving…";
+  find("state").textContent = tr("Saving…");
   try {
     const saved = await postJson("/file/edit", { ...edit(), as_utf8: asUtf8 }, { isRepeatable: true });
     savedText = text;
@@ -92,7 +93,7 @@ async function save(asUtf8 = false) {
       find("charset").textContent = "UTF-8";
     }
   } catch (error) {
-    showProblem(`Not saved. ${error.message}`, error.status === 422);
+    showProblem(tr("Not saved. {reason}", { reason: error.message }), error.status === 422);
   } finally {
     isSaving = false;
     keepDraft();
@@ -111,7 +112,7 @@ function continueWith({ outcome, name, etag, edit: url, original }) {
     find("conflict").querySelector("a").href = original;
     find("conflict").hidden = false;
   } else if (outcome === "recreated") {
-    showProblem("This file had been moved or deleted meanwhile. Your text is saved under its old name.");
+    showProblem(tr("This file had been moved or deleted meanwhile. Your text is saved under its old name."));
   }
 }
 
@@ -127,7 +128,7 @@ async function showPreview(isShown) {
     return;
   }
   const shown = edit();
-  preview.textContent = "Loading…";
+  preview.textContent = tr("Loading…");
   try {
     const { html } = await postJson("/file/edit/preview", shown);
     if (shown.text === edit().text) {

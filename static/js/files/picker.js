@@ -1,5 +1,6 @@
 // The dialog to choose files or a folder of the user's cloud, on any page. The server renders it.
 
+import { isComposing, tr, trn } from "../i18n.js";
 import { postJson } from "../http.js";
 import { loadPage } from "../navigation.js";
 
@@ -9,15 +10,15 @@ let styles = null; // resolves when the stylesheet is loaded
 let isOpen = false;
 
 /** Let the user select files. Return their { id, name, url, size, type, path }. `url` is the lasting address. */
-export async function pickFiles({ title = "Attach from Files", action = "Attach" } = {}) {
-  return (await run(new FilePicker(title, action), "root")) ?? [];
+export async function pickFiles() {
+  return (await run(new FilePicker(tr("Attach from Files"), tr("Attach")), "root")) ?? [];
 }
 
 /**
  * Let the user choose a folder to put something into. Return its { id, name, url }, or null. The folders with the ids `without`
  * cannot be opened, and `refused` cannot be chosen. `warning` returns a text for the id of a folder.
  */
-export function pickFolder({ title = "Choose a folder", action = "Choose", start = "root", ...options } = {}) {
+export function pickFolder({ title = tr("Choose a folder"), action = tr("Choose"), start = "root", ...options } = {}) {
   return run(new FolderPicker(title, action, options), start);
 }
 
@@ -109,6 +110,9 @@ class Picker {
 
   key(event) {
     event.stopPropagation(); // The page's shortcuts are not meant.
+    if (isComposing(event)) {
+      return;
+    }
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (step) {
       event.preventDefault();
@@ -207,7 +211,7 @@ class FilePicker extends Picker {
     }
     const count = this.#selected.size;
     this.chooseButton.disabled = !count;
-    this.chooseButton.textContent = count > 1 ? `${this.action} ${count} files` : this.action;
+    this.chooseButton.textContent = count > 1 ? trn("Attach {count} file", "Attach {count} files", count) : this.action;
   }
 }
 
@@ -236,7 +240,7 @@ class FolderPicker extends Picker {
     };
     this.find("[data-new]").addEventListener("click", () => showForm(true));
     form.addEventListener("keydown", (event) => {
-      if (event.key === "Escape") {
+      if (event.key === "Escape" && !isComposing(event)) {
         event.preventDefault();
         showForm(false);
       }
@@ -261,6 +265,6 @@ class FolderPicker extends Picker {
     }
     this.find("[data-new]").disabled = !canAdd;
     this.chooseButton.disabled = !canAdd || this.folder === this.refused || this.without.has(this.folder);
-    this.find("[data-warning]").textContent = canAdd ? this.warning(this.folder) : "You cannot add files to this folder.";
+    this.find("[data-warning]").textContent = canAdd ? this.warning(this.folder) : tr("You cannot add files to this folder.");
   }
 }

@@ -1,5 +1,6 @@
 // Dialog and page "Share". The server renders the content, for the dialog again after each change.
 
+import { tr } from "../i18n.js";
 import { activateCopyButtons } from "../copy.js";
 import { request } from "../http.js";
 
@@ -25,7 +26,7 @@ export async function share(folder, name) {
   }
   isLoading = true;
   fill(await load(`/file/share?${new URLSearchParams({ folder, name })}`).finally(() => (isLoading = false)));
-  dialog.querySelector("[data-title]").textContent = `Share “${name}”`;
+  dialog.querySelector("[data-title]").textContent = tr("Share “{name}”", { name });
   const submit = async (event) => {
     event.preventDefault();
     const { submitter } = event;

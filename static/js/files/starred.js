@@ -1,5 +1,6 @@
 // The page "Starred". A file stays in the list when it loses its star, so that a second click undoes that.
 
+import { tr } from "../i18n.js";
 import { postJson } from "../http.js";
 import { act } from "../notice.js";
 
@@ -14,6 +15,6 @@ document.querySelector(".listing")?.addEventListener("submit", (event) => {
     revert: () => (button.ariaPressed = String(wasStarred)),
     send: () => send(!wasStarred),
     undo: () => send(wasStarred),
-    text: wasStarred ? `Star removed from “${name}”` : `“${name}” starred`,
+    text: wasStarred ? tr("Star removed from “{name}”", { name }) : tr("“{name}” starred", { name }),
   });
 });

@@ -3,6 +3,7 @@
 //
 // Both classes have the same methods. `send` can be called again after an error or `stop`.
 
+import { tr } from "../i18n.js";
 import "../../vendor/tus-js-client/tus.min.js";
 
 import { csrf, RequestFailed, sendWatched, UPLOAD_STALLED_MS, userName, watchStall } from "../http.js";
@@ -44,8 +45,8 @@ class SimpleTransfer {
       request.setRequestHeader("content-type", "application/octet-stream");
       request.upload.onprogress = (event) => this.onProgress(event.loaded);
       request.onload = () => (request.status < 300 ? resolve() : reject(errorOf(request)));
-      request.onerror = () => reject(new RequestFailed(0, "The connection was lost."));
-      request.onabort = () => reject(new RequestFailed(499, "Cancelled"));
+      request.onerror = () => reject(new RequestFailed(0, tr("The connection was lost.")));
+      request.onabort = () => reject(new RequestFailed(499, tr("Cancelled")));
       sendWatched(request, this.file);
     });
   }
@@ -90,7 +91,7 @@ class ResumableTransfer {
         this.client.resumeFromPreviousUpload(previous.at(-1));
       }
     }
-    const stall = watchStall(() => this.stop(new RequestFailed(0, "The connection was lost.")), UPLOAD_STALLED_MS);
+    const stall = watchStall(() => this.stop(new RequestFailed(0, tr("The connection was lost."))), UPLOAD_STALLED_MS);
     this.stall = stall;
     try {
       await new Promise((resolve, reject) => {
@@ -98,13 +99,13 @@ class ResumableTransfer {
         this.client.start();
       });
     } catch (error) {
-      throw error instanceof RequestFailed ? error : new RequestFailed(0, "The connection was lost.");
+      throw error instanceof RequestFailed ? error : new RequestFailed(0, tr("The connection was lost."));
     } finally {
       stall.end();
     }
   }
 
-  stop(error = new RequestFailed(499, "Cancelled")) {
+  stop(error = new RequestFailed(499, tr("Cancelled"))) {
     this.client.abort();
     this.settle?.reject(error);
   }
@@ -124,13 +125,13 @@ function checkResponse(request, response) {
   }
   // An earlier request is still being processed.
   const isBusy = status === 409 || status === 423;
-  throw isBusy ? new RequestFailed(503, "The server is busy.") : errorOf(response.getUnderlyingObject());
+  throw isBusy ? new RequestFailed(503, tr("The server is busy.")) : errorOf(response.getUnderlyingObject());
 }
 
 function errorOf(request) {
-  let message = `The server responded with status ${request.status}.`;
+  let message = tr("The server responded with status {status}.", { status: request.status });
   if (request.status === 401) {
-    message = "You are no longer logged in.";
+    message = tr("You are no longer logged in.");
   } else {
     try {
       message = JSON.parse(request.responseText).error;

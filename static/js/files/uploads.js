@@ -1,6 +1,7 @@
 // Queue of uploads. A few run at a time. An upload that fails because the connection was lost or a server is down continues
 // later, and the balancer chooses another server.
 
+import { numberText, tr, trn } from "../i18n.js";
 import { getJson } from "../http.js";
 import { sizeText } from "../sizes.js";
 import { choose } from "./dialogs.js";
@@ -76,7 +77,7 @@ export class Uploads extends EventTarget {
     const upload = new Upload(file, folder, name);
     this.queue.push(upload);
     if (file.size > this.limit) {
-      this.fail(upload, `Larger than ${sizeText(this.limit)}`);
+      this.fail(upload, tr("Larger than {size}", { size: sizeText(this.limit) }));
     }
     this.draw();
     this.next();
@@ -90,9 +91,9 @@ export class Uploads extends EventTarget {
   async close() {
     if (this.running || this.paused) {
       const { value } = await choose({
-        title: "Cancel uploads?",
-        text: "Files that are already uploaded are kept.",
-        choices: [["", "Keep uploading", "quiet"], ["stop", "Cancel uploads", "danger"]],
+        title: tr("Cancel uploads?"),
+        text: tr("Files that are already uploaded are kept."),
+        choices: [["", tr("Keep uploading"), "quiet"], ["stop", tr("Cancel uploads"), "danger"]],
       });
       if (value !== "stop") {
         return;
@@ -130,7 +131,7 @@ export class Uploads extends EventTarget {
       }
       await upload.transfer?.send();
       upload.state = "done";
-      upload.text = "Done";
+      upload.text = tr("Done");
       this.dispatchEvent(new Event("stored"));
     } catch (error) {
       if (upload.state !== "sending") {
@@ -141,7 +142,7 @@ export class Uploads extends EventTarget {
       } else if (await canRead(upload.file)) {
         this.repeatLater(upload);
       } else {
-        this.fail(upload, "Changed or deleted on this device");
+        this.fail(upload, tr("Changed or deleted on this device"));
       }
     } finally {
       this.draw();
@@ -152,7 +153,7 @@ export class Uploads extends EventTarget {
   repeatLater(upload) {
     const pause = RETRIES_S[Math.min(upload.tries, RETRIES_S.length - 1)];
     upload.tries += 1;
-    upload.text = "Retrying…";
+    upload.text = tr("Retrying…");
     upload.timer = setTimeout(() => upload.state === "sending" && this.run(upload), pause * 1000);
   }
 
@@ -162,14 +163,14 @@ export class Uploads extends EventTarget {
       upload.tries = 0;
     }
     upload.sent = sent;
-    upload.text = `${sizeText(sent)} of ${sizeText(upload.file.size)}`;
+    upload.text = tr("{sent} of {size}", { sent: sizeText(sent), size: sizeText(upload.file.size) });
     this.drawRow(upload);
     this.drawTitle();
   }
 
   pause(upload) {
     upload.state = "paused";
-    upload.text = "Paused";
+    upload.text = tr("Paused");
     clearTimeout(upload.timer);
     upload.transfer.stop();
     this.draw();
@@ -237,13 +238,13 @@ export class Uploads extends EventTarget {
       return this.choiceForAll;
     }
     // The last choice has the focus. It must not overwrite the file.
-    const choices = [["skip", "Skip", "quiet"], ["both", "Keep both", ""]];
+    const choices = [["skip", tr("Skip"), "quiet"], ["both", tr("Keep both"), ""]];
     if (entry.kind === "file") {
-      choices.splice(1, 0, ["replace", "Replace", ""]);
+      choices.splice(1, 0, ["replace", tr("Replace"), ""]);
     }
     const { value, forAll } = await choose({
-      title: entry.kind === "file" ? "File already exists" : "Folder already exists",
-      text: `“${upload.name}” already exists in this folder.`,
+      title: entry.kind === "file" ? tr("File already exists") : tr("Folder already exists"),
+      text: tr("“{name}” already exists in this folder.", { name: upload.name }),
       choices,
       forAll: this.queue.filter((each) => each.state === "waiting" || each.state === "sending").length > 1,
     });
@@ -267,7 +268,7 @@ export class Uploads extends EventTarget {
     }
     this.list.replaceChildren(...shown.map((upload) => upload.row));
     this.list.hidden = !shown.length;
-    const close = this.running || this.paused ? "Cancel all uploads" : "Close";
+    const close = this.running || this.paused ? tr("Cancel all uploads") : tr("Close");
     this.closeButton.setAttribute("aria-label", close);
     this.closeButton.title = close;
     this.drawTitle();
@@ -276,13 +277,13 @@ export class Uploads extends EventTarget {
   drawTitle() {
     const count = (state) => this.queue.filter((upload) => upload.state === state).length;
     const done = count("done");
-    let text = `${done} ${done === 1 ? "file" : "files"} uploaded`;
+    let text = trn("{count} file uploaded", "{count} files uploaded", done);
     if (this.running) {
-      text = `Uploading… ${done} of ${this.queue.length}`;
+      text = tr("Uploading… {done} of {total}", { done: numberText(done), total: numberText(this.queue.length) });
     } else if (this.paused) {
-      text = `${done} uploaded, ${count("paused")} paused`;
+      text = tr("{done} uploaded, {paused} paused", { done: numberText(done), paused: numberText(count("paused")) });
     } else if (count("failed")) {
-      text = `${done} uploaded, ${count("failed")} failed`;
+      text = tr("{done} uploaded, {failed} failed", { done: numberText(done), failed: numberText(count("failed")) });
     }
     if (this.title.textContent !== text) {
       this.title.textContent = text;
@@ -292,7 +293,7 @@ export class Uploads extends EventTarget {
   drawRow(upload) {
     const row = (upload.row ??= this.row(upload));
     row.dataset.state = upload.state;
-    row.querySelector(".upload-state").textContent = upload.text || (upload.state === "waiting" ? "Waiting" : "");
+    row.querySelector(".upload-state").textContent = upload.text || (upload.state === "waiting" ? tr("Waiting") : "");
     const bar = row.querySelector("progress");
     bar.max = upload.file.size || 1;
     bar.value = upload.state === "done" ? bar.max : upload.sent;

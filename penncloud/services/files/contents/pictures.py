@@ -11,6 +11,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import BLOB_PREVIEWS
 from penncloud.services.base.records import BYTES, TEXT, Row, json_of
 from penncloud.services.files.tree.entries import Entry
@@ -70,12 +71,12 @@ class Pictures:
         Raises CannotRender, RenderingFailed, QueueFull and the errors of the store.
         """
         if entry.size > MAX_SOURCE_BYTES:
-            raise CannotRender("files above 200 MB have no preview")
+            raise CannotRender(tr("files above 200 MB have no preview"))
         row, column = BLOB_PREVIEWS.open(self._table, entry.blob.id), _PICTURES[kind]
         if stored := await row.get(column):
             return stored
         if stored is not None and (problem := await row.get(PROBLEMS[kind])) is not None:
-            raise CannotRender(problem)
+            raise CannotRender.from_stored(problem)
         try:
             picture = await self._renderer.render(client, kind, "", home.read(entry))
         except CannotRender as error:
@@ -104,7 +105,7 @@ class StoredPdf:
         stored = await self._row.get(_PDF)
         if stored is None:
             if problem := await self._row.get(PROBLEMS["pdf"]):
-                raise CannotRender(problem)
+                raise CannotRender.from_stored(problem)
             return None
         pieces, digest = [], sha256()
         for number in range(stored.pieces):

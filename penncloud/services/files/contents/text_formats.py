@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.formats.charsets import guess_codec
 
@@ -46,10 +47,13 @@ class StoredText:
         codec = _MARKS[mark] if mark else guess_codec(data)
         raw = data[len(mark) :].decode(codec, "replace")
         if "\0" in raw:
-            raise NotEditable("this is not a text file")
+            raise NotEditable(tr("this is not a text file"))
         if mark + raw.encode(codec, "replace") != data:
             raise NotEditable(
-                f"this file has bytes that are not valid {_label(codec)}, and editing would change them"
+                tr(
+                    "this file has bytes that are not valid {charset}, and editing would change them",
+                    charset=_label(codec),
+                )
             )
         return cls(raw, codec, mark)
 
@@ -69,13 +73,17 @@ class StoredText:
     def encode(self, text: str) -> bytes:
         """Return another text in the same format. Raises NotEditable, NotInCharset."""
         if "\0" in text:
-            raise NotEditable("a text cannot contain the character NUL")
+            raise NotEditable(tr("a text cannot contain the character NUL"))
         try:
             return self.mark + self._with_line_ends(_with_line_feeds(text)).encode(self.codec)
         except UnicodeEncodeError as error:
             missing = error.object[error.start].encode("utf-8", "replace").decode()
             raise NotInCharset(
-                f"this file is in {self.charset}, which has no “{missing}”"
+                tr(
+                    "this file is in {charset}, which has no “{character}”",
+                    charset=self.charset,
+                    character=missing,
+                )
             ) from error
 
     def _with_line_ends(self, text: str) -> str:

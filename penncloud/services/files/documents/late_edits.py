@@ -11,6 +11,7 @@ from typing import Final
 from attrs import define
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import BYTES, COUNTER, HEX, MARK, TEXT, Row
 from penncloud.services.files.documents.differences import rebase
 from penncloud.services.files.documents.replica import MAX_UNSAVED_BYTES, Replica
@@ -33,7 +34,7 @@ _CELL_BYTES: Final = 50
 
 class TooOld(BadUpdate):
     def __init__(self) -> None:
-        super().__init__("the document has changed too much since this was typed")
+        super().__init__(tr("the document has changed too much since this was typed"))
 
 
 @define

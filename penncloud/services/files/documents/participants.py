@@ -8,6 +8,7 @@ from typing import Any, Final, Protocol
 
 from attrs import define
 
+from penncloud.platform.i18n import message_of
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
@@ -25,6 +26,9 @@ _CHECKED_AT_ONCE: Final = 8
 
 class Connection(Protocol):
     def send(self, text: str) -> None: ...
+
+    def translated(self, message: str) -> str:
+        """Return a message in the language of this editor."""
 
     def end(self, reason: str = "") -> None:
         """Close the connection and leave the room. Without a reason, the editor reconnects at once."""
@@ -100,6 +104,6 @@ class Participants:
         try:
             participant.document = await self._documents.open(old.visitor, old.id)
         except FilesError as error:
-            participant.connection.end(str(error))
+            participant.connection.end(message_of(error))
         pause_s = RECHECK_S * environment.random.uniform(0.5, 1)
         participant.stamp, participant.recheck_s = stamp, environment.reactor.seconds() + pause_s

@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, Column, ReadOnlyRow, Row, json_of
 from penncloud.services.base.rights import Edit, Read
@@ -84,7 +85,12 @@ class PastedPictures:
         key = _digest(f"{document.id} {upload_id}")
         folder_name = f"{_stem(document.file.name) or 'document'}-pictures-{document.id[:6]}"
         if (await document.row.get(_COUNT) or 0) >= MAX_PICTURES:
-            raise BadPicture(f"at most {MAX_PICTURES} pictures can be added to a document")
+            raise BadPicture(
+                tr(
+                    "at most {limit} pictures can be added to a document",
+                    limit=Number(MAX_PICTURES),
+                )
+            )
         actor = VISITOR if isinstance(document.visitor, Guest) else document.visitor.name
         tree = self._documents.trees.as_owner(document.address.owner, actor)
         await Space(tree).check(len(start))
@@ -145,7 +151,9 @@ async def _read_signature(content: AsyncIterator[bytes]) -> tuple[bytes, str]:
         start += piece
     match = _SIGNATURES.match(start)
     if match is None or match.lastgroup is None:
-        raise BadPicture("a picture must be a PNG, JPEG, GIF, WebP, AVIF, HEIC, BMP or TIFF file")
+        raise BadPicture(
+            tr("a picture must be a PNG, JPEG, GIF, WebP, AVIF, HEIC, BMP or TIFF file")
+        )
     return start, match.lastgroup
 
 
@@ -155,7 +163,9 @@ async def _ensure_folder(tree: Tree[Edit], file_id: str, name: str) -> Entry:
         return await Editor(tree).create_folder(parent.id, name)
     except NameTaken as error:
         if error.entry.owner or not error.entry.is_folder:
-            raise BadPicture(f"the folder “{name}” cannot be created: its name is taken") from error
+            raise BadPicture(
+                tr("the folder “{name}” cannot be created: its name is taken", name=name)
+            ) from error
         return error.entry
 
 

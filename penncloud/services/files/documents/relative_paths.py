@@ -7,6 +7,7 @@ import re
 from contextlib import suppress
 from urllib.parse import unquote
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.access import Document, User
 from penncloud.services.files.documents.service import Documents
@@ -18,7 +19,7 @@ from penncloud.services.files.tree.entries import Entry, FilesError, Folder, NoS
 
 class NoSuchTarget(NoSuchEntry):
     def __init__(self) -> None:
-        super().__init__("this file does not exist, or is not shared with you")
+        super().__init__(tr("this file does not exist, or is not shared with you"))
 
 
 def parse_path(reference: str) -> str:

@@ -9,6 +9,7 @@ from attrs import define, field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Column, Loaded, Range, Row
@@ -25,7 +26,7 @@ MAX_OVERHEAD_BYTES: Final = 256 * 1024
 
 class NoSuchDocument(NoSuchEntry):
     def __init__(self) -> None:
-        super().__init__("this document has been deleted, or is not shared with you")
+        super().__init__(tr("this document has been deleted, or is not shared with you"))
 
 
 @frozen

@@ -16,6 +16,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Edit
@@ -103,7 +104,7 @@ class Room:
                     each.hello = each.hello or self._sent
                 await self._wait(self._clock.seconds() + ROUND_S, is_pause=True)
         except NoSuchEntry:
-            self._end_all(str(NoSuchDocument()))
+            self._end_all(message_of(NoSuchDocument()))
         except PennCloudError as error:
             _log.warn("editors of a document have to reconnect: {error}", error=str(error))
         finally:
@@ -256,7 +257,7 @@ class Room:
                 if not await Saver(self._trees, cut).step() and renews and not cut.unsaved:
                     await renew(self._environment, cut)
             except NotEditable as error:
-                self._end_all(f"the file has been replaced: {error}")
+                self._end_all(tr("the file has been replaced: {reason}", reason=error))
             except PennCloudError as error:
                 _log.info("a document is not saved yet: {error}", error=str(error))
 
@@ -273,7 +274,7 @@ async def _accept(
         await late_edits.merge(update.generation, change)
         _answer(sender, _STORED)
     except (BadUpdate, ReadOnly) as error:
-        _answer(sender, encode(messages.Refused(str(error))))
+        _answer(sender, encode(messages.Refused(sender.connection.translated(message_of(error)))))
         if isinstance(error, TooLong):
             raise
     return None

@@ -10,6 +10,7 @@ from typing import Any, Final
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import RowCache
 from penncloud.services.files.documents.access import Visitor
 from penncloud.services.files.documents.participants import Participant, Participants
@@ -48,11 +49,11 @@ class Rooms:
         opened = self._opened.get(visitor, Counter()) + Counter([document_id])
         running = self._rooms.get(document_id)
         if len(opened) > MAX_ROOMS_PER_VISITOR or opened.total() > MAX_EDITORS_PER_VISITOR:
-            raise TooManyEditors("you have too many documents open; close some of them")
+            raise TooManyEditors(tr("you have too many documents open; close some of them"))
         if running is None and len(self._rooms) >= MAX_ROOMS:
-            raise TooManyEditors("too many documents are open on this server")
+            raise TooManyEditors(tr("too many documents are open on this server"))
         if running is not None and len(running.participants) >= MAX_PER_ROOM:
-            raise TooManyEditors("too many people have this document open")
+            raise TooManyEditors(tr("too many people have this document open"))
         room = running or Room(
             self._documents, document_id, Participants(self._documents, self._rights)
         )

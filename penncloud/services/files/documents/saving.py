@@ -18,6 +18,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
@@ -57,7 +58,7 @@ _MAX_FILE_BYTES: Final = 8 * MAX_NOTE_BYTES
 async def read_text(tree: Tree[Read], file: Entry) -> StoredText:
     """Return the content of a file for a document. Raises NotEditable."""
     if file.is_folder:
-        raise NotEditable(f"“{file.name}” is a folder")
+        raise NotEditable(tr("“{name}” is a folder", name=file.name))
     check_size(file.size)
     stored = await tree.environment.run_in_thread(StoredText.decode, await _read(tree, file))
     check_size(len(stored.text.encode()))

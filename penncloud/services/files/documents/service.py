@@ -6,6 +6,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
@@ -41,7 +42,7 @@ _LONGEST_PAUSE_S: Final = 3600.0
 
 class BeingMoved(FilesError):
     def __init__(self) -> None:
-        super().__init__("this file is being moved; try again in a minute")
+        super().__init__(tr("this file is being moved; try again in a minute"))
 
 
 @frozen

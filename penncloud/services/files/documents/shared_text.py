@@ -7,7 +7,7 @@ from itertools import accumulate
 from typing import Any
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.documents.differences import Replacement, limited
 from penncloud.services.files.documents.updates import (
     EMPTY_UPDATE,
@@ -28,7 +28,7 @@ class TooLong(BadUpdate):
     """The text has become too long. It has the change already, and must not be used any more."""
 
     def __init__(self) -> None:
-        super().__init__(f"a document can have up to {size_text(MAX_NOTE_BYTES)}")
+        super().__init__(tr("a document can have up to {size}", size=Size(MAX_NOTE_BYTES)))
 
 
 class SharedText:

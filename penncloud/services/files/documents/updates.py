@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from attrs import define, field
 
+from penncloud.platform.i18n import tr
 from penncloud.services.files.tree.entries import FilesError
 
 TEXT_NAME: Final = "text"
@@ -36,12 +37,13 @@ _MAX_COPIED_BYTES: Final = 32_000_000
 _FEW_DELETIONS: Final = 250
 
 Id = tuple[int, int]
+_DAMAGED: Final = tr("this change is damaged")
 
 
 class BadUpdate(FilesError):
     """An edit is refused. The message tells why."""
 
-    def __init__(self, text: str = "this change is damaged") -> None:
+    def __init__(self, text: str = _DAMAGED) -> None:
         super().__init__(text)
 
 
@@ -143,14 +145,14 @@ class KnownIds:
     def check(self, update: bytes) -> Id | None:
         """Raise BadUpdate unless an update fits the text. Return its first new id, if it has one."""
         if len(update) > MAX_UPDATE_BYTES:
-            raise BadUpdate("this change is too large")
+            raise BadUpdate(tr("this change is too large"))
         insertions = list(_Reader(update).insertions(1, MAX_INSERTIONS))
         # After an insertion, its two neighbours are no longer next to each other.
         if len({(each.left, each.right) for each in insertions}) < len(insertions):
             raise BadUpdate
         joined = [x for x in insertions if x.left == (x.client, x.clock - 1)]
         if len(joined) * sum(len(each.text.encode()) for each in joined) > _MAX_COPIED_BYTES:
-            raise BadUpdate("this change is too large")
+            raise BadUpdate(tr("this change is too large"))
         return self._check_ids(update, MAX_DELETIONS)
 
     def fits(self, update: bytes) -> bool:
@@ -166,9 +168,9 @@ class KnownIds:
 
         def check_boundary(client: int, clock: int, following: int = 0) -> None:
             if clock + following > max(self._clock(client), new._clock(client)):
-                raise BadUpdate("this change refers to text that the document does not have")
+                raise BadUpdate(tr("this change refers to text that the document does not have"))
             if (client, clock) in self.halves or (client, clock) in new.halves:
-                raise BadUpdate("this change divides a character")
+                raise BadUpdate(tr("this change divides a character"))
 
         for each in reader.insertions(1, _MAX_NUMBER):
             check_boundary(each.client, each.clock)

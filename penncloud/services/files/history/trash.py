@@ -18,6 +18,7 @@ from typing import Final, Generic, Literal
 import msgspec
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK, Record, json_of
 from penncloud.services.base.rights import Checked, Edit, Manage, Read
@@ -186,7 +187,7 @@ class Trash(Generic[Checked]):
         """Return a deleted entry. Raises NoSuchEntry."""
         trashed = await self._tree.row.get(TRASHED[_checked(trash_id)])
         if trashed is None:
-            raise NoSuchEntry("this is no longer in the trash")
+            raise NoSuchEntry(tr("this is no longer in the trash"))
         return trashed
 
     async def find_id_prefix(self, id_prefix: str, limit: int) -> Entry | None:
@@ -430,5 +431,5 @@ class Trash(Generic[Checked]):
 
 def _checked(trash_id: str) -> str:
     if not _ID.fullmatch(trash_id):
-        raise NoSuchEntry("this is no longer in the trash")
+        raise NoSuchEntry(tr("this is no longer in the trash"))
     return trash_id

@@ -15,6 +15,7 @@ from typing import Final, Protocol
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Manage, Read
@@ -98,7 +99,7 @@ async def restore_version(tree: Tree[Edit], item: Item, number: int) -> Entry:
         if version.number == number:
             break
     else:
-        raise NoSuchEntry("this version has been deleted")
+        raise NoSuchEntry(tr("this version has been deleted"))
     now = tree.now()
     new = msgspec.structs.replace(
         version.of(entry), modified=now, uploaded=now, backup=None, author=tree.actor

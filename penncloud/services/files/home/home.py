@@ -20,6 +20,7 @@ from typing import Any
 import msgspec
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import INLINE_BYTES, Blobs
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Locks
@@ -239,7 +240,7 @@ class Home:
                     if mounts.get(shared) == tree.user:
                         place = await self._places.shared(shared)
                         return await self.folder(place.seen_id(folder.id)), place.seen(entry)
-        raise NoSuchEntry("there is no such file or folder")
+        raise NoSuchEntry(tr("there is no such file or folder"))
 
     async def find_address(self, address: Address) -> tuple[Folder, Entry]:
         """Return the file or folder with a lasting address, and its folder. Raises NoSuchEntry."""
@@ -259,7 +260,7 @@ class Home:
         ):
             for found in await self.find_ids(ids):
                 return found
-        raise NoSuchEntry("this does not exist, or is not shared with you")
+        raise NoSuchEntry(tr("this does not exist, or is not shared with you"))
 
     async def find_ids(self, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
         """Return the readable entries of any owner that have these ids, with their folders."""
@@ -535,7 +536,7 @@ class Home:
         """
         _, entry = await self._own.walk(names[:1], ROOT, kind if len(names) == 1 else "folder")
         if entry is None:
-            raise NoSuchEntry("there is no such file or folder")
+            raise NoSuchEntry(tr("there is no such file or folder"))
         top_name = entry.name
         place: Place[Read] = Place(self._own, ROOT)
         if entry.owner:

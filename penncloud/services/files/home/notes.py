@@ -8,7 +8,7 @@ from typing import Final, Literal
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.home.home import Home
@@ -72,7 +72,7 @@ class Notes:
     async def open(self, folder_id: str, name: str) -> Note:
         entry = await self._home.find(folder_id, name)
         if entry is None:
-            raise NoSuchEntry(f"“{name}” does not exist")
+            raise NoSuchEntry(tr("“{name}” does not exist", name=name))
         if entry.hides_view:
             raise Denied("download")
         return Note(entry, await self._decode(entry))
@@ -123,7 +123,7 @@ class Notes:
 
     async def _decode(self, entry: Entry) -> StoredText:
         if entry.is_folder:
-            raise NotEditable(f"“{entry.name}” is a folder")
+            raise NotEditable(tr("“{name}” is a folder", name=entry.name))
         check_size(entry.size)
         return await self._environment.run_in_thread(StoredText.decode, await self._read(entry))
 
@@ -168,4 +168,6 @@ class NoteAdministration:
 
 def check_size(size_bytes: int) -> None:
     if size_bytes > MAX_NOTE_BYTES:
-        raise NotEditable(f"only texts of up to {size_text(MAX_NOTE_BYTES)} can be edited here")
+        raise NotEditable(
+            tr("only texts of up to {size} can be edited here", size=Size(MAX_NOTE_BYTES))
+        )

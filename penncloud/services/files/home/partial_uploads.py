@@ -37,6 +37,7 @@ from attrs import define
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, TEXT, digits, json_of
@@ -84,7 +85,7 @@ class NoSuchUpload(FilesError):
     """The partial upload does not exist, or has been cancelled, or has expired."""
 
     def __init__(self) -> None:
-        super().__init__("this upload was cancelled or has expired; please start again")
+        super().__init__(tr("this upload was cancelled or has expired; please start again"))
 
 
 class UploadExists(FilesError):
@@ -95,21 +96,21 @@ class ContinuedElsewhere(FilesError):
     """Another request has continued or finished the upload, so this one can store nothing more."""
 
     def __init__(self) -> None:
-        super().__init__("the upload was continued by another request")
+        super().__init__(tr("the upload was continued by another request"))
 
 
 class WrongSize(FilesError):
     """The parts have another size than announced."""
 
     def __init__(self) -> None:
-        super().__init__("the uploaded data have another size than announced")
+        super().__init__(tr("the uploaded data have another size than announced"))
 
 
 class TooManyParts(FilesError):
     """The upload has more than `MAX_PARTS` parts."""
 
     def __init__(self) -> None:
-        super().__init__(f"an upload can have at most {MAX_PARTS} parts")
+        super().__init__(tr("an upload can have at most {limit} parts", limit=Number(MAX_PARTS)))
 
 
 class PartialUpload(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -17,6 +17,7 @@ from typing import Final, Generic, cast
 import msgspec
 from attrs import evolve, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right
@@ -175,7 +176,7 @@ class Places:
             return Place(self.own, folder_id)
         place = evolve(await self.shared(shared), folder_id=own_id)
         if not (await place.tree.folder(own_id)).is_within(shared):
-            raise NoSuchEntry("this folder is not shared with you")
+            raise NoSuchEntry(tr("this folder is not shared with you"))
         return place
 
     async def shared(self, shared: str) -> Place[Read]:
@@ -185,7 +186,7 @@ class Places:
             access = await self._trees.grants.access(FILES, owner, shared, user)
             if access.right:
                 return Place.of_share(self._trees.tree(owner, user), shared, access)
-        raise NoSuchEntry("this is no longer shared with you")
+        raise NoSuchEntry(tr("this is no longer shared with you"))
 
     async def find_shared(self, shared: str) -> Place[Read] | None:
         return await if_exists(self.shared(shared))

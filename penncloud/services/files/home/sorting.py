@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from attrs import define, field
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Span
 from penncloud.services.base.rights import Read, Right
 from penncloud.services.files.home.home import Home
@@ -57,7 +58,7 @@ class TooManyToSort(FilesError):
     """More than `MAX_SORTED` entries would have to be read."""
 
     def __init__(self) -> None:
-        super().__init__("this folder is so large that it can be sorted by name only")
+        super().__init__(tr("this folder is so large that it can be sorted by name only"))
 
 
 class _Position(NamedTuple):
@@ -289,4 +290,4 @@ def _decode(cursor: str | None) -> _Position | None:
         position = msgspec.msgpack.decode(base64url.decode(cursor), type=_Position)
         if len(position.number) in (0, NUMBER_BYTES) and len(position.key) <= MAX_KEY_BYTES:
             return position
-    raise NoSuchEntry("there is no such page of the folder")
+    raise NoSuchEntry(tr("there is no such page of the folder"))

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Edit, Manage, Read, Right
 from penncloud.services.files.history.trash import Trash, TrashedEntry, TrashPage
@@ -56,7 +57,12 @@ class Team:
         """Return the tree, if the user may delete its trash and versions. Raises ReadOnly, NotOwner."""
         if not self.can_purge:
             self.place.require(Edit)
-            raise NotOwner(f"only the managers of {self.group.name} can delete something forever")
+            raise NotOwner(
+                tr(
+                    "only the managers of {group} can delete something forever",
+                    group=self.group.name,
+                )
+            )
         return self.place.require(Manage).tree
 
     async def trashed(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
@@ -102,7 +108,7 @@ class Teams:
         """Return the folder of a group. Raises NoSuchEntry."""
         for team in await self._read([group]):
             return team
-        raise NoSuchEntry("you have no such team folder")
+        raise NoSuchEntry(tr("you have no such team folder"))
 
     async def at(self, place: Place[Read]) -> Team | None:
         """Return the team folder through which the user sees a place, if any."""

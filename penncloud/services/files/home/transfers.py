@@ -285,7 +285,7 @@ class Transfers:
         place, original = await self._places.locate(Item(target_id, name))
         editable = place.require(Edit)
         if existing.is_folder or not entry.is_own_file:
-            raise SharedEntry(existing, "replaced")
+            raise SharedEntry(existing, is_replaced=True)
         return editable, original
 
 

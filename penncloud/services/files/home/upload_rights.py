@@ -6,6 +6,7 @@ from typing import Any
 
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import BlobRef, BlobWriter
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.home.places import Place, Places
@@ -55,14 +56,14 @@ class _SharedTarget:
             await places.read_ahead(place.seen_id(file.folder_id), [file.name], UPLOAD)
         current = await places.shared(place.shared)
         if current.tree.user != place.tree.user:
-            raise NoSuchEntry("this has another owner now")
+            raise NoSuchEntry(tr("this has another owner now"))
         tree = current.require(Edit).tree
         if self._root_name:
             # The owner can have renamed or moved the file.
             _, original = await tree.find_id(place.shared)
             file = evolve(file, folder_id=original.folder, name=original.name)
         elif not (await tree.folder(file.folder_id)).is_within(place.shared):
-            raise NoSuchEntry("this folder is no longer shared with you")
+            raise NoSuchEntry(tr("this folder is no longer shared with you"))
         if current.denied:
             may_replace = file.overwrite or file.replace is not None
             if not await _check_upload(current, Item(file.folder_id, file.name), may_replace):

@@ -22,6 +22,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import TEXT, Column, Record, json_of
 from penncloud.services.base.rights import Edit, Read
@@ -100,8 +101,12 @@ async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
             size_bytes += entry.size + sum(each.size for each in await tree.versions(entry))
         elif len(names) >= max_depth:
             raise CannotTransfer(
-                f"in a folder of {heir}, “{'/'.join(names)}” would be nested more than "
-                f"{MAX_DEPTH} deep"
+                tr(
+                    "in a folder of {heir}, “{path}” would be nested more than {limit} deep",
+                    heir=heir,
+                    path="/".join(names),
+                    limit=Number(MAX_DEPTH),
+                )
             )
     return size_bytes
 
@@ -132,7 +137,9 @@ async def _chosen_heir(tree: Tree[Read], name: str) -> Heir | None:
     """Return the heir if the files are being handed over. Raises CannotTransfer if it has another name."""
     heir = await find_heir(tree)
     if heir is not None and heir.name != name:
-        raise CannotTransfer(f"the files of {tree.user} already go to {heir.name}")
+        raise CannotTransfer(
+            tr("the files of {user} already go to {heir}", user=tree.user, heir=heir.name)
+        )
     return heir
 
 

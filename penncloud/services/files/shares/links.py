@@ -16,6 +16,7 @@ from typing import Final, Generic, cast
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import MARK, TEXT, RowKind, json_of, valid_until
@@ -44,7 +45,7 @@ class NoSuchLink(FilesError):
     """The link does not exist, has expired, leads to something deleted, or is suspended."""
 
     def __init__(self) -> None:
-        super().__init__("this link does not exist or has expired")
+        super().__init__(tr("this link does not exist or has expired"))
 
 
 class Link(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -22,6 +22,7 @@ from typing import Any, Final, Generic
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import Number, message_of, tr
 from penncloud.services.base.concurrency import TaskPool, both, gather, retry_on_conflict
 from penncloud.services.base.locks import Locks, NoSuchLock
 from penncloud.services.base.records import Row
@@ -139,9 +140,13 @@ class Shares(Generic[Checked]):
     async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
         """Raise CannotShare unless this is the name of another user, or of another group."""
         if name == self._owner:
-            raise CannotShare("this file or folder is yours")
+            raise CannotShare(tr("this file or folder is yours"))
         if await (find_group if is_group else find_account)(self._table, name) is None:
-            raise CannotShare(f"there is no {'group' if is_group else 'user'} “{name}”")
+            raise CannotShare(
+                tr("there is no group “{name}”", name=name)
+                if is_group
+                else tr("there is no user “{name}”", name=name)
+            )
 
     async def share(
         self: Shares[Manage],
@@ -158,7 +163,7 @@ class Shares(Generic[Checked]):
         Return whether the share is new. For `maker`, see `Grant`. Raises CannotShare, NoSuchEntry, NameTaken.
         """
         if entry.owner or entry.id == ROOT:
-            raise CannotShare("only your own files and folders can be shared")
+            raise CannotShare(tr("only your own files and folders can be shared"))
         await self.check_recipient(name, is_group=is_group)
         entry = await self._with_node(entry)
         if terms.expires is not None:
@@ -168,7 +173,7 @@ class Shares(Generic[Checked]):
                 FILES, self._owner, entry.id, name, can_edit=can_edit, maker=maker, terms=terms
             )
         except CannotGrant as error:
-            raise CannotShare(str(error)) from error
+            raise CannotShare(message_of(error)) from error
         if is_group:
             await self.mount_for_group(entry.id, name)
         else:
@@ -379,11 +384,11 @@ class Shares(Generic[Checked]):
     ) -> Link:
         """Create a link to a file or folder. Raises CannotShare, NoSuchEntry."""
         if entry.owner or entry.id == ROOT:
-            raise CannotShare("only your own files and folders can be shared")
+            raise CannotShare(tr("only your own files and folders can be shared"))
         if (can_upload or can_add) and not entry.is_folder:
-            raise CannotShare("only folders can receive files from others")
+            raise CannotShare(tr("only folders can receive files from others"))
         if len(await self.links()) >= MAX_LINKS:
-            raise CannotShare(f"at most {MAX_LINKS} links are possible")
+            raise CannotShare(tr("at most {limit} links are possible", limit=Number(MAX_LINKS)))
         entry = await self._with_node(entry)
         token = base64url.encode(self._environment.entropy(16))
         link = Link(
@@ -416,11 +421,11 @@ class Shares(Generic[Checked]):
             raise NoSuchLink
         _, entry = await self._tree.find_id(link.entry_id)
         if link.accepts_files and not entry.is_folder:
-            raise CannotShare("only folders can receive files from others")
+            raise CannotShare(tr("only folders can receive files from others"))
         try:
             await self._tree.writable_row().put_if_version(column, old.version, link)
         except Conflict as conflict:
-            raise CannotShare("this link was changed at the same time") from conflict
+            raise CannotShare(tr("this link was changed at the same time")) from conflict
         if link.hides_download:
             await self._pointer(link.token).mark(HIDES_DOWNLOAD)
         elif before and before.hides_download:
@@ -446,7 +451,7 @@ class Shares(Generic[Checked]):
         """
         current = await self._tree.find(entry.folder, entry.name)
         if current is None or current.id != entry.id:
-            raise NoSuchEntry(f"“{entry.name}” does not exist")
+            raise NoSuchEntry(tr("“{name}” does not exist", name=entry.name))
         current = await self._tree.with_size(current)
         operations = [if_unchanged(current), *put_entry(current, current)]
         result = await self._tree.writable_row().mutate(operations)

@@ -16,6 +16,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.blobs import BlobRef
 from penncloud.services.base.rights import NotAllowed
 
@@ -39,6 +40,14 @@ Use = Literal["add", "change", "delete", "download"]
 EDITS: Final[tuple[Use, ...]] = ("add", "change", "delete")
 Kind = Literal["folder", "file"]
 _T = TypeVar("_T")
+_DENIALS: Final = {
+    "add": tr("this is shared with you without the right to add files"),
+    "change": tr("this is shared with you without the right to change files"),
+    "delete": tr("this is shared with you without the right to delete files"),
+    "download": tr("this is shared with you without the right to download files"),
+}
+_ONLY_TO_VIEW: Final = tr("this is shared with you to view, but not to change")
+_ONLY_THE_OWNER: Final = tr("only the owner of this file can delete its versions")
 
 
 class Backup(msgspec.Struct, frozen=True):
@@ -213,7 +222,7 @@ class IntoItself(FilesError):
     """A folder cannot be moved or copied into itself or a folder below it."""
 
     def __init__(self, entry: Entry) -> None:
-        super().__init__(f"“{entry.name}” cannot be put into itself")
+        super().__init__(tr("“{name}” cannot be put into itself", name=entry.name))
 
 
 class TooManyProperties(FilesError):
@@ -226,8 +235,12 @@ class TooManyProperties(FilesError):
 class SharedEntry(FilesError):
     """A shared file or folder has to stay in the root of the user with whom it is shared."""
 
-    def __init__(self, entry: Entry, change: str = "put into a folder") -> None:
-        super().__init__(f"“{entry.name}” is shared with you and cannot be {change}")
+    def __init__(self, entry: Entry, *, is_replaced: bool = False) -> None:
+        super().__init__(
+            tr("“{name}” is shared with you and cannot be replaced", name=entry.name)
+            if is_replaced
+            else tr("“{name}” is shared with you and cannot be put into a folder", name=entry.name)
+        )
 
 
 class TeamFolderStays(SharedEntry):
@@ -235,14 +248,19 @@ class TeamFolderStays(SharedEntry):
 
     def __init__(self, entry: Entry) -> None:
         FilesError.__init__(
-            self, f"“{entry.name}” is the team folder of {entry.owner} and cannot be deleted"
+            self,
+            tr(
+                "“{name}” is the team folder of {group} and cannot be deleted",
+                name=entry.name,
+                group=entry.owner,
+            ),
         )
 
 
 class ReadOnly(FilesError, NotAllowed):
     """The user may read the shared file or folder, but not change it. Pages report it as a FilesError."""
 
-    def __init__(self, text: str = "this is shared with you to view, but not to change") -> None:
+    def __init__(self, text: str = _ONLY_TO_VIEW) -> None:
         super().__init__(text)
 
 
@@ -250,13 +268,13 @@ class Denied(ReadOnly):
     """The share or link excludes this use."""
 
     def __init__(self, use: Use) -> None:
-        super().__init__(f"this is shared with you without the right to {use} files")
+        super().__init__(_DENIALS[use])
 
 
 class NotOwner(ReadOnly):
     """The user may change something of another owner, but not delete it forever."""
 
-    def __init__(self, text: str = "only the owner of this file can delete its versions") -> None:
+    def __init__(self, text: str = _ONLY_THE_OWNER) -> None:
         super().__init__(text)
 
 
@@ -264,7 +282,7 @@ class NameTaken(FilesError):
     """The folder already contains `entry`, which has the same name."""
 
     def __init__(self, entry: Entry) -> None:
-        super().__init__(f"“{entry.name}” already exists here")
+        super().__init__(tr("“{name}” already exists here", name=entry.name))
         self.entry = entry
 
 
@@ -272,7 +290,7 @@ class Changed(FilesError):
     """The entry has another version than the caller expected. `entry` is the current one."""
 
     def __init__(self, entry: Entry) -> None:
-        super().__init__(f"“{entry.name}” has been changed in the meantime")
+        super().__init__(tr("“{name}” has been changed in the meantime", name=entry.name))
         self.entry = entry
 
 
@@ -280,7 +298,7 @@ class AlreadyStored(FilesError):
     """An upload with this id has been finished before and created `entry`."""
 
     def __init__(self, entry: Entry) -> None:
-        super().__init__(f"“{entry.name}” has already been uploaded")
+        super().__init__(tr("“{name}” has already been uploaded", name=entry.name))
         self.entry = entry
 
 
@@ -309,17 +327,17 @@ def clean_name(text: str) -> str:
     """
     name = unicodedata.normalize("NFC", text)
     if not name:
-        raise BadName("a name cannot be empty")
+        raise BadName(tr("a name cannot be empty"))
     if name in {".", ".."}:
-        raise BadName(f"“{name}” is not allowed as a name")
+        raise BadName(tr("“{name}” is not allowed as a name", name=name))
     if "/" in name:
-        raise BadName("a name cannot contain “/”")
+        raise BadName(tr("a name cannot contain “/”"))
     if _CONTROLS.search(name):
-        raise BadName("a name cannot contain control characters")
+        raise BadName(tr("a name cannot contain control characters"))
     if _DIRECTION_OVERRIDES.search(name):
-        raise BadName("a name cannot contain characters that change the text direction")
+        raise BadName(tr("a name cannot contain characters that change the text direction"))
     if len(name.encode()) > MAX_NAME_BYTES:
-        raise BadName(f"a name can have at most {MAX_NAME_BYTES} bytes")
+        raise BadName(tr("a name can have at most {limit} bytes", limit=Number(MAX_NAME_BYTES)))
     return name
 
 

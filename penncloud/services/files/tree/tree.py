@@ -9,6 +9,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import ReadOnlyRow, Row
@@ -153,7 +154,7 @@ class Tree(Generic[Checked]):
         slot = await self.row.read(TREE)
         time = slot.value_or(0)
         if time == "closed":
-            raise NoSuchEntry("the owner of these files is being deleted")
+            raise NoSuchEntry(tr("the owner of these files is being deleted"))
         return slot.version, time
 
     async def folder(self, folder_id: str) -> Folder:
@@ -162,12 +163,12 @@ class Tree(Generic[Checked]):
         current = folder_id
         while current != ROOT:
             if len(path) == MAX_READ_DEPTH:
-                raise TooDeep("the folders are nested too deeply")
+                raise TooDeep(tr("the folders are nested too deeply"))
             if not is_id(current):
-                raise NoSuchEntry("there is no such folder")
+                raise NoSuchEntry(tr("there is no such folder"))
             node = await self.row.get(NODES[current])
             if node is None or node.kind != "folder" or node.parent == TRASH:
-                raise NoSuchEntry("this folder has been deleted")
+                raise NoSuchEntry(tr("this folder has been deleted"))
             path.append((current, node.name))
             current = node.parent
         return Folder(folder_id, tuple(reversed(path)))
@@ -190,14 +191,14 @@ class Tree(Generic[Checked]):
         folder_id, entry = start_id, None
         for position, name in enumerate(names, 1):
             if position > MAX_READ_DEPTH:
-                raise TooDeep("the folders are nested too deeply")
+                raise TooDeep(tr("the folders are nested too deeply"))
             is_last = position == len(names)
             try:
                 entry = await self.find(folder_id, name, kind if is_last else "folder")
             except BadName:
                 entry = None
             if entry is None:
-                raise NoSuchEntry("there is no such file or folder")
+                raise NoSuchEntry(tr("there is no such file or folder"))
             if entry.is_folder:
                 folder_id = entry.id
                 path.append((folder_id, entry.name))
@@ -223,20 +224,20 @@ class Tree(Generic[Checked]):
             entry = await self.find(node.parent, node.name, node.kind)
             if entry is not None and entry.id == entry_id:
                 return folder, entry
-        raise NoSuchEntry("this file or folder has been deleted")
+        raise NoSuchEntry(tr("this file or folder has been deleted"))
 
     async def outline(self, entry_id: str) -> Entry:
         """Return an entry with only its id, name and kind, also from the trash. Raises NoSuchEntry."""
         node = await self.row.get(NODES[entry_id])
         if node is None:
-            raise NoSuchEntry("this file or folder has been deleted")
+            raise NoSuchEntry(tr("this file or folder has been deleted"))
         return Entry(entry_id, node.name, node.kind, 0.0)
 
     async def complete_id(self, id_prefix: str) -> str:
         """Return the id of a file or folder, given its first characters. Raises NoSuchEntry."""
         node = await self.row.first(NODES.starting_with(id_prefix))
         if node is None:
-            raise NoSuchEntry("there is no such file or folder")
+            raise NoSuchEntry(tr("there is no such file or folder"))
         return node.key
 
     async def find(self, folder_id: str, name: str, kind: Kind | None = None) -> Entry | None:
@@ -292,7 +293,7 @@ class Tree(Generic[Checked]):
             try:
                 span = span.after(base64url.decode(cursor))
             except ValueError as error:
-                raise NoSuchEntry("there is no such page of the folder") from error
+                raise NoSuchEntry(tr("there is no such page of the folder")) from error
         page = await self.row.page(span, limit)
         entries = await with_sizes(self.row, folder_id, page.values())
         return Listing(entries, base64url.encode(page[-1].key) if page.more and entries else None)
@@ -367,7 +368,7 @@ class Tree(Generic[Checked]):
         """Return the entry of an item, a folder with its size. Raises NoSuchEntry, Changed."""
         entry = await self.find_with_size(item.folder, item.name)
         if entry is None:
-            raise NoSuchEntry(f"“{item.name}” does not exist")
+            raise NoSuchEntry(tr("“{name}” does not exist", name=item.name))
         # A shared entry has the version that it has in the tree of its owner.
         if item.version not in (None, entry.version) and not entry.owner:
             raise Changed(entry)

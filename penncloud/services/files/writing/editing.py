@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 from attrs import field, frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.history.trash import move_to_trash
@@ -113,7 +114,7 @@ class Editor:
         tree_version = await tree.version()
         folder = await tree.folder(folder_id)
         if folder.depth >= MAX_DEPTH:
-            raise TooDeep(f"folders can be nested {MAX_DEPTH} deep")
+            raise TooDeep(tr("folders can be nested {limit} deep", limit=Number(MAX_DEPTH)))
         existing = await tree.find(folder_id, name)
         if existing is not None:
             raise NameTaken(existing)
@@ -287,7 +288,7 @@ class Editor:
             if target.is_within(entry.id):
                 raise IntoItself(entry)
             if target.depth >= MAX_DEPTH:
-                raise TooDeep(f"folders can be nested {MAX_DEPTH} deep")
+                raise TooDeep(tr("folders can be nested {limit} deep", limit=Number(MAX_DEPTH)))
         existing = await self._tree.find_with_size(target.id, name)
         if existing is not None:
             if not overwrite:

@@ -11,7 +11,7 @@ from typing import Final, Generic
 
 from attrs import frozen
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr, trc
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Checked, Edit, Manage
 from penncloud.services.files.history.sizes import Versions, history_sizes, oldest_versions
@@ -29,7 +29,7 @@ from penncloud.services.identity.quotas import QuotaExceeded, Usage
 
 # Versions that are held in memory while all of them are deleted.
 _BATCH_VERSIONS: Final = 120
-SHARER_IS_FULL: Final = (
+SHARER_IS_FULL: Final = tr(
     "there is not enough space in the storage of the person who shares this; ask them to free some"
 )
 
@@ -48,10 +48,10 @@ class SpaceUse:
         """The sizes by the names that users see."""
         unfinished = self.usage.parts[FILES] - self.files - self.versions - self.trash
         return {
-            "files": self.files,
-            "earlier versions": self.versions,
-            "trash": self.trash,
-            "unfinished uploads": max(0, unfinished),
+            trc("what takes space", "files"): self.files,
+            trc("what takes space", "earlier versions"): self.versions,
+            trc("what takes space", "trash"): self.trash,
+            trc("what takes space", "unfinished uploads"): max(0, unfinished),
             **self.usage.labelled(but=FILES),
         }
 
@@ -146,9 +146,14 @@ class Space(Generic[Checked]):
             if await self._is_member():
                 usage = await self.usage()
                 return QuotaExceeded(
-                    f"there is not enough space in the team folder of {self._tree.user}:"
-                    f" {size_text(usage.free)} of {size_text(usage.quota)} are free; its trash"
-                    " counts too, and the administrator can give it more"
+                    tr(
+                        "there is not enough space in the team folder of {group}: {free}"
+                        " of {quota} are free; its"
+                        " trash counts too, and the administrator can give it more",
+                        group=self._tree.user,
+                        free=Size(usage.free),
+                        quota=Size(usage.quota),
+                    )
                 )
             return QuotaExceeded(SHARER_IS_FULL)
         use = await self.use()

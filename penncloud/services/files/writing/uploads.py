@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 from attrs import define, evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import (
     INLINE_BYTES,
     BlobRef,
@@ -370,7 +371,7 @@ class Uploads:
         """Return the name for a new file, and the file that it replaces. Raises NameTaken, Changed."""
         if existing is None:
             if file.must_replace:
-                raise NoSuchEntry(f"“{file.name}” does not exist")
+                raise NoSuchEntry(tr("“{name}” does not exist", name=file.name))
             return file.name, None
         if file.keep_both:
             return await self._tree.free_name(file.folder_id, file.name), None

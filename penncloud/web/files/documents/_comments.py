@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import unicodedata
 from functools import partial
 from typing import Annotated, Final
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
@@ -100,8 +102,8 @@ class CommentRoutes:
     async def suggest(self, request: WebRequest, document_id: str) -> bytes:
         document = (await open_document(self._cloud, request, document_id)).require(Edit)
         if isinstance(document.visitor, Guest):
-            raise WebError(403, "Guests cannot search for people.")
-        typed = request.query.text("q", "")
+            raise WebError(403, tr("Guests cannot search for people."))
+        typed = unicodedata.normalize("NFKC", request.query.text("q", ""))
         people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
         readers = await readers_among(self._trees, document.address, [x.name for x in people])
         people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from urllib.parse import quote
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.contents.pictures import Pictures
 from penncloud.services.files.documents.access import Guest
@@ -59,7 +60,7 @@ class Neighbours(Pages):
         owner, file = await self._find_picture(request, document_id)
         reader, kind = self._cloud.files.tree(owner), viewer_kind(file.name)
         if file.is_folder or kind not in ("image", "picture"):
-            raise WebError(404, "This file is not a picture.")
+            raise WebError(404, tr("This file is not a picture."))
         if kind == "image":
             request.rights.hold(partial(self._find_picture, request, document_id))
             request.rights.hold(partial(self._confirm_login, request))
@@ -108,4 +109,4 @@ class Neighbours(Pages):
         """Public routes do not end with a session by themselves."""
         session = None if request.query.text("link", "") else request.session
         if session and not await self._cloud.sessions.exists(session):
-            raise WebError(401, "Please log in.")
+            raise WebError(401, tr("Please log in."))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Guest, User
@@ -57,6 +57,6 @@ def _page(
         is_markdown=document.file.name.lower().endswith(_MARKDOWN),
         nonce=nonce,
         max_bytes=MAX_NOTE_BYTES,
-        limit=size_text(MAX_NOTE_BYTES),
+        limit=Size(MAX_NOTE_BYTES),
         **values,
     )

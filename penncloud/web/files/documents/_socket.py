@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from wsproto.frame_protocol import CloseReason
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import message_of, reader_locale, speaking, tr, translate
 from penncloud.platform.timeouts import Timeout
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents import messages
@@ -54,10 +55,8 @@ class DocumentSockets:
         try:
             document = await open_document(self.cloud, request, document_id)
             socket = _EditorSocket(self, document, request.session)
-        except FilesError as error:
-            socket = _Refusal(self.cloud.environment, str(error))
-        except WebError as error:
-            socket = _Refusal(self.cloud.environment, error.message)
+        except (FilesError, WebError) as error:
+            socket = _Refusal(self.cloud.environment, translate(error))
         if not request.is_gone:
             socket.accept(request)
 
@@ -83,6 +82,7 @@ class _EditorSocket(TextSocket):
     ) -> None:
         super().__init__(server.cloud.environment)
         self._server = server
+        self._locale = reader_locale.get()
         self._document = document
         self._session = None if isinstance(document.visitor, Guest) else session
         self._logins = server.cloud.authenticator.login_watches
@@ -94,7 +94,7 @@ class _EditorSocket(TextSocket):
         self._timer.start(HELLO_S)
         self._server.free -= 1
         if self._server.free < 0:
-            self.end("too many documents are open on this server")
+            self.end(tr("too many documents are open on this server"))
 
     def received(self, text: str) -> None:
         try:
@@ -113,16 +113,20 @@ class _EditorSocket(TextSocket):
                 if me.document.can_edit:
                     room.request_renewal()
             case _:
-                self.end("the server does not understand this editor; reload the page")
+                self.end(tr("the server does not understand this editor; reload the page"))
         if room:
             room.wake()
 
     def overflowed(self) -> None:
-        self.end("this editor has sent too much at once")
+        self.end(tr("this editor has sent too much at once"))
+
+    def translated(self, message: str) -> str:
+        with speaking(self._locale):
+            return translate(message)
 
     def end(self, reason: str = "") -> None:
         if reason:
-            self.send(encode(messages.Ended(reason)))
+            self.send(encode(messages.Ended(self.translated(reason))))
         self.close(CloseReason.POLICY_VIOLATION if reason else CloseReason.TRY_AGAIN_LATER)
 
     def closed(self) -> None:
@@ -145,7 +149,7 @@ class _EditorSocket(TextSocket):
         try:
             self._room = self._server.rooms.join(self._participant)
         except TooManyEditors as error:
-            self.end(str(error))
+            self.end(message_of(error))
         if login and self.is_open:
             self._logins.add(login)
 

@@ -26,6 +26,7 @@ import { find, openFind } from "./find.js";
 import { clearFormats, toggleFormat } from "./inline-editing.js";
 import { editLink, links, openLink } from "./links.js";
 import { outline, toggleOutline } from "./outline.js";
+import { phrases } from "./phrases.js";
 import { connectPrinting, printDocument } from "./printing.js";
 import { cursorLine, frontMatterLength, language } from "./syntax.js";
 import {
@@ -149,6 +150,7 @@ export function createEditor(root, { text, isMarkdown, extensions, files }) {
       isMarkdown ? [language, mode.of(formatted), keymap.of(MARKDOWN_KEYS), escapeFromTabs, nativeFormats, clipboard, outline] : [],
       [textInput, decorations, history(), find, toolbar.of(COMMANDS), keymap.of(KEYS), dropCursor()],
       placeholder(({ state }) => copyTemplate(state, "placeholder")),
+      phrases,
       EditorView.lineWrapping,
       EditorView.perLineTextDirection.of(true),
       EditorView.editorAttributes.of({ class: "document-editor" }),

@@ -14,6 +14,7 @@ import {
   searchPanelOpen,
   setSearchQuery,
 } from "../../../vendor/editor/libraries.mjs";
+import { isComposing } from "../../i18n.js";
 import { copyTemplate, edit, isFormatted, throttled } from "./context.js";
 import { readUnits, replaceRanges } from "./inline-editing.js";
 import { inlineSyntax, isOnlyMarks, lineAt, textAt, unescapeMarks } from "./syntax.js";
@@ -95,7 +96,7 @@ class FindBar {
     });
     this.dom.addEventListener("click", ({ target }) => ACTIONS[target.closest("button")?.name]?.(view));
     this.dom.addEventListener("keydown", (event) => {
-      if (!event.isComposing && (runScopeHandlers(view, event, "find") || this.handleEnter(event))) {
+      if (!isComposing(event) && (runScopeHandlers(view, event, "find") || this.handleEnter(event))) {
         event.preventDefault();
       }
     });

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.notifications import Kind, Notification, shortened
 from penncloud.services.base.rights import Edit
@@ -24,8 +25,8 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import FilesError
 
-COMMENTS: Final = Kind("comment", "Comments on your documents, and replies to your comments")
-MENTIONS: Final = Kind("comment_mention", "Mentions of you in comments")
+COMMENTS: Final = Kind("comment", tr("Comments on your documents, and replies to your comments"))
+MENTIONS: Final = Kind("comment_mention", tr("Mentions of you in comments"))
 MAX_NOTIFIED: Final = 100
 
 
@@ -44,8 +45,9 @@ async def notify(
     present = await present_users(trees.table, names[:MAX_NOTIFIED]) - {author}
     users = sorted(each.name for each in present if each in writers or each.name in named)
     readers = await readers_among(trees, document.address, users)
+    person: str
     if author.is_guest:
-        actor, person = "", f"{author.name} (guest)" if author.name else "A guest"
+        actor, person = "", tr("{name} (guest)", name=author.name) if author.name else tr("A guest")
     else:
         actor, person = author.name, (await common.people.get(author.name)).label
 
@@ -62,12 +64,12 @@ async def notify(
 
 def _title(kind: Kind, thread: Thread, comment: Comment, person: str) -> str:
     if kind is MENTIONS:
-        return f"{person} mentioned you in a comment"
+        return tr("{person} mentioned you in a comment", person=person)
     if comment == thread.resolution:
-        return f"{person} resolved a comment"
+        return tr("{person} resolved a comment", person=person)
     if comment.id == thread.id:
-        return f"{person} commented on your document"
-    return f"{person} replied to a comment"
+        return tr("{person} commented on your document", person=person)
+    return tr("{person} replied to a comment", person=person)
 
 
 def _url(address: Address, thread: Thread) -> str:

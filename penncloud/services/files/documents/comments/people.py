@@ -16,9 +16,14 @@ from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.accounts import Account, find_account, get_account
 from penncloud.store.table import Table
 
+# Thai, kana and Han are written without spaces, also around a name.
+_UNSPACED: Final = r"\u0e00-\u0e7f\u3040-\u30ff\u3400-\u9fff"
+_SIGNS: Final = r"""("'“„«»¿¡,;。、「」\uff01\uff08\uff09\uff0c\uff1a\uff1b\uff1f"""
 # Not within a mail address or a URL.
 MENTION: Final = re.compile(
-    r"""(?<![^\s("'“„,;\uff0c。、])@([a-zA-Z](?:[a-zA-Z0-9._-]{0,30}[a-zA-Z0-9_-])?)(?![\w@])"""
+    rf"(?<![^\s{_SIGNS}{_UNSPACED}])[@\uff20]"
+    r"((?>[a-zA-Z](?:[a-zA-Z0-9._-]{0,30}[a-zA-Z0-9_-])?))"
+    rf"(?![@\uff20]|[^\W{_UNSPACED}])"
 )
 READS_AT_ONCE: Final = 8
 

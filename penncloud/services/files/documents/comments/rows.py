@@ -9,7 +9,7 @@ from attrs import frozen
 from msgspec import Meta
 from msgspec.structs import replace
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Number, Size, tr
 from penncloud.services.base.records import ReadOnlyRow, json_of
 from penncloud.services.files.documents.replica import NoSuchDocument
 from penncloud.services.files.documents.rows import COMMENT_CHANGES, DOCUMENT_ROWS, HEAD
@@ -145,11 +145,14 @@ class StoredThread:
         others = [x.size_bytes for key, x in self.index.threads.items() if key != self.id]
         size_bytes = len(msgspec.json.encode(thread))
         if len(thread.comments) > MAX_THREAD_COMMENTS or size_bytes > MAX_THREAD_BYTES:
-            raise BadComment("this thread is full; add a new comment instead")
+            raise BadComment(tr("this thread is full; add a new comment instead"))
         if len(others) >= MAX_THREADS or sum(others) + size_bytes > MAX_COMMENTS_BYTES:
             raise BadComment(
-                f"a document can have up to {MAX_THREADS} threads with"
-                f" {size_text(MAX_COMMENTS_BYTES)} of comments; delete some first"
+                tr(
+                    "a document can have up to {limit} threads with {size} of comments; delete some first",
+                    limit=Number(MAX_THREADS),
+                    size=Size(MAX_COMMENTS_BYTES),
+                )
             )
 
     def replace(

@@ -8,6 +8,7 @@ import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
@@ -54,7 +55,7 @@ class Listing(NamedTuple):
 async def list_threads(document: Document[Read], since: int) -> Listing:
     """`since` is the `changes` of the reader's last listing, or 0. Raises NoSuchEntry."""
     if isinstance(document.visitor, Guest) and not document.can_edit:
-        raise NoSuchEntry("this link does not show comments")
+        raise NoSuchEntry(tr("this link does not show comments"))
     head, index, counter = await document.row.read_many((HEAD, INDEX, COMMENT_CHANGES))
     if head.value is None:
         raise NoSuchDocument
@@ -108,7 +109,7 @@ class Commenter:
             anchor = place.anchor if place.generation == stored.generation else None
         elif old := thread.find(comment.id):
             if not self._author.is_same(old.author):
-                raise BadComment("you can edit only your own comments")
+                raise BadComment(tr("you can edit only your own comments"))
             if old.text == comment.text:
                 return thread, old
             comment = replace(old, text=comment.text, is_edited=True)
@@ -126,7 +127,7 @@ class Commenter:
         stored = await StoredThread.read(self._document.row, thread_id)
         if (thread := stored.thread) and (comment := thread.find(comment_id)):
             if not may_delete(self._author, self._document.address.owner, comment):
-                raise BadComment("you can delete only your own comments")
+                raise BadComment(tr("you can delete only your own comments"))
             others = tuple(each for each in thread.comments if each is not comment)
             rest = None if comment_id == thread_id else replace(thread, comments=others)
             await self._document.writable_row().mutate(stored.replace(rest, deleted=comment_id))
@@ -156,15 +157,22 @@ class Commenter:
 
 
 def _deleted() -> NoSuchEntry:
-    return NoSuchEntry("this comment has been deleted")
+    return NoSuchEntry(tr("this comment has been deleted"))
 
 
 def _check_text(text: str) -> str:
     text = "\n".join(text.replace("\0", "").splitlines()).strip()
     if not text:
-        raise BadComment("the comment is empty")
+        raise BadComment(tr("the comment is empty"))
     if len(text) > MAX_COMMENT_CHARS:
-        raise BadComment(f"a comment can have up to {MAX_COMMENT_CHARS:,} characters")
+        raise BadComment(
+            tr(
+                "a comment can have up to {limit} characters",
+                limit=Number(MAX_COMMENT_CHARS, has_commas=True),
+            )
+        )
     if len(mentioned_names(text)) > MAX_MENTIONS:
-        raise BadComment(f"a comment can mention up to {MAX_MENTIONS} people")
+        raise BadComment(
+            tr("a comment can mention up to {limit} people", limit=Number(MAX_MENTIONS))
+        )
     return text

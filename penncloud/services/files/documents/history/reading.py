@@ -8,6 +8,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Checked, Edit
 from penncloud.services.files.documents.access import Document, Guest
@@ -32,7 +33,7 @@ class History(Generic[Checked]):
 
     def __attrs_post_init__(self) -> None:
         if isinstance(self._document.visitor, Guest):
-            raise NoSuchEntry("a link does not show the history of a document")
+            raise NoSuchEntry(tr("a link does not show the history of a document"))
 
     @property
     def _environment(self) -> Environment:
@@ -56,7 +57,7 @@ class History(Generic[Checked]):
         cut, stored, index = await self._read()
         segment = next((each for each in index.segments if each.id == segment_id), None)
         if segment is None or not 0 <= number < len(segment.states):
-            raise NoSuchEntry("this state is no longer in the history")
+            raise NoSuchEntry(tr("this state is no longer in the history"))
         snapshot = cut.head.snapshot
         columns = snapshot.columns if segment.id == snapshot.id else segment.columns
         parts = await read_parts(cut.row, columns)

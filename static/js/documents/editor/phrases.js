@@ -1,0 +1,13 @@
+// What CodeMirror itself tells screen readers. It puts a number in the place of "$".
+
+import { EditorState } from "../../../vendor/editor/libraries.mjs";
+import { tr, trc } from "../../i18n.js";
+
+export const phrases = EditorState.phrases.of({
+  "Control character": tr("Control character"), // not translated: the key
+  "Selection deleted": tr("Selection deleted"), // not translated: the key
+  "current match": trc("read aloud before a found text", "current match"),
+  "on line": trc("read aloud between a found text and a number", "on line"),
+  "replaced $ matches": tr("Replaced matches: {number}", { number: "$" }),
+  "replaced match on line $": tr("Replaced the match on line {number}", { number: "$" }),
+});
