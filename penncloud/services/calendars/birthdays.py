@@ -18,13 +18,13 @@ from penncloud.services.calendars.ical.components import (
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.importing import mirror
-from penncloud.services.calendars.view import COLOR, SOURCE
+from penncloud.services.calendars.titles import BIRTHDAY_OF
+from penncloud.services.calendars.view import BIRTHDAYS_TITLE, COLOR, FROM_CONTACTS, SOURCE
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection, etag_of
 from penncloud.services.cooperation import BirthdayCalendar
 from penncloud.services.identity.quotas import QuotaExceeded
 
 KEY: Final = "contact-birthdays"
-_FROM_CONTACTS: Final = "contacts"
 # A series without a known year, or with an earlier one, begins in this leap year. Some apps refuse old dates.
 _FIRST_YEAR: Final = 1904
 
@@ -40,11 +40,11 @@ class Birthdays(BirthdayCalendar):
             except NoSuchCollection:
                 if not birthdays:
                     return
-                properties = {SOURCE: _FROM_CONTACTS, COLOR: "#a8327a"}
+                properties = {SOURCE: FROM_CONTACTS, COLOR: "#a8327a"}
                 view = await self._calendars.create(
-                    user, "Birthdays", name=KEY, properties=properties
+                    user, str(BIRTHDAYS_TITLE), name=KEY, properties=properties
                 )
-            if view.collection.properties.get(SOURCE) != _FROM_CONTACTS:
+            if view.collection.properties.get(SOURCE) != FROM_CONTACTS:
                 return  # An app has made a calendar with this name.
             if birthdays:
                 await mirror(view, (_event(*each) for each in birthdays))
@@ -62,7 +62,7 @@ def _event(name: str, year: int, month: int, day: int) -> CalendarObject:
         Property("DTSTART", f"{start:%Y%m%d}", ";VALUE=DATE"),
         Property("DTEND", f"{start + timedelta(days=1):%Y%m%d}", ";VALUE=DATE"),
         Property("RRULE", rule),
-        text_property("SUMMARY", f"Birthday of {name}" + (f" ({year})" if year else "")),
+        text_property("SUMMARY", BIRTHDAY_OF + name + (f" ({year})" if year else "")),
         Property("TRANSP", "TRANSPARENT"),
     ]
     return CalendarObject.build(new_calendar([Component("VEVENT", properties)]))

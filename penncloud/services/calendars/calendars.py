@@ -15,6 +15,7 @@ import msgspec
 from attrs import evolve
 
 from penncloud.platform.cache import ENTRY_BYTES
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import Row, RowCache
@@ -153,7 +154,7 @@ class Calendars:
             read = partial(self._read_shared, user, owner, name)
             for view in await self._seen.get((user, key), read):
                 return evolve(view)
-        raise NoSuchCollection(f"“{key}” does not exist")
+        raise NoSuchCollection(tr("“{key}” does not exist", key=key))
 
     async def find(self, user: str, uid: str) -> tuple[CalendarView[BusyTimes], Item]:
         """Return the copy of an event that shows a user the most. Raises NoSuchObject."""
@@ -161,7 +162,9 @@ class Calendars:
         items = await gather(each.find(uid) for each in views)
         found = [(view, item) for view, item in zip(views, items, strict=True) if item]
         if not found:
-            raise NoSuchObject("this event does not exist, or is in no calendar that you can see")
+            raise NoSuchObject(
+                tr("this event does not exist, or is in no calendar that you can see")
+            )
         return min(found, key=lambda each: each[1].is_masked)
 
     async def _read_shared(self, user: str, owner: str, name: str) -> list[CalendarView[BusyTimes]]:
@@ -182,7 +185,9 @@ class Calendars:
     ) -> CalendarView[Manage]:
         """Create a calendar of the user. Raises BadCollection."""
         if SEPARATOR in name:
-            raise BadCollection(f"the name of a calendar cannot contain “{SEPARATOR}”")
+            raise BadCollection(
+                tr("the name of a calendar cannot contain “{separator}”", separator=SEPARATOR)
+            )
         collection = await self.collections.create(
             user,
             name,
@@ -254,7 +259,9 @@ class Calendars:
         def changed(old: dict[str, str] | None) -> dict[str, str]:
             personal = _checked_properties({**(old or {}), **changes})
             if len(column.encode(personal)) > MAX_PERSONAL_BYTES:
-                raise BadCollection(f"the settings can have at most {MAX_PERSONAL_BYTES} bytes")
+                raise BadCollection(
+                    tr("the settings can have at most {limit} bytes", limit=MAX_PERSONAL_BYTES)
+                )
             return personal
 
         view.personal = await self._personal_row(view.user).update(column, changed) or {}
@@ -326,11 +333,13 @@ def _size_of(views: Sequence[CalendarView[BusyTimes]]) -> int:
 def _checked_title(text: str) -> str:
     title = " ".join(clean_text(text).split())
     if not 0 < len(title) <= MAX_TITLE_CHARACTERS:
-        raise BadCollection(f"the name of a calendar has 1 to {MAX_TITLE_CHARACTERS} characters")
+        raise BadCollection(
+            tr("the name of a calendar has 1 to {limit} characters", limit=MAX_TITLE_CHARACTERS)
+        )
     return title
 
 
 def _checked_properties(properties: Mapping[str, str | None]) -> dict[str, str]:
     if (color := properties.get(COLOR)) and not _COLOR.fullmatch(color):
-        raise BadCollection("a color is written like #3366cc")
+        raise BadCollection(tr("a color is written like #3366cc"))
     return {key: value for key, value in properties.items() if value is not None}

@@ -12,6 +12,7 @@ from attrs import frozen
 from msgspec import UNSET, structs
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.ical import series_changes
@@ -75,7 +76,7 @@ class Editor:
     ) -> Item:
         """Create an event, or return that with `uid`. Without an end, it lasts a day or an hour."""
         if fields.start is UNSET:
-            raise BadEvent("an event needs a start")
+            raise BadEvent(tr("an event needs a start"))
         uid, now = uid or self._new_uid(), self._common.environment.now()
         event = Component("VEVENT", [Property("UID", uid), stamp_property("CREATED", now)])
         start, end = _new_times(fields, None)
@@ -112,9 +113,9 @@ class Editor:
         item, occurrence = await _open(view, name, key, etag)
         content = item.content
         if content.kind != "VEVENT":
-            raise BadEvent("tasks and journal entries are edited in apps")
+            raise BadEvent(tr("tasks and journal entries are edited in apps"))
         if occurrence is None:
-            raise NoSuchObject("the event does not exist")
+            raise NoSuchObject(tr("the event does not exist"))
         scope, earlier = _effective(content, occurrence, scope), None
         if scope == "following":
             earlier = self._stamped(content, series_changes.before(content, occurrence))
@@ -179,7 +180,9 @@ class Editor:
         )
         if is_single:
             if rule is not None:
-                raise BadEvent("the repetition can be changed for all events or the following ones")
+                raise BadEvent(
+                    tr("the repetition can be changed for all events or the following ones")
+                )
             edited = [series_changes.as_override(occurrence)]
             components = series_changes.without_override(content, occurrence) + edited
         else:
@@ -189,7 +192,7 @@ class Editor:
             set_times(edited[0], start, end)
         elif (is_moved or rule is not None) and not is_single:
             if content.series.first is None:
-                raise BadEvent("this calendar has only single events of the series")
+                raise BadEvent(tr("this calendar has only single events of the series"))
             components = edited = series_changes.moved(content, occurrence, start, end, rule)
         await self._write_details(view, edited, fields, occurrence.component)
         if components == unchanged and fields.is_private in (UNSET, content.is_private):
@@ -242,14 +245,14 @@ async def _open(
 ) -> tuple[Item, Occurrence | None]:
     item = await view.get(name)
     if item.is_masked:
-        raise NotAllowed("this event is private")
+        raise NotAllowed(tr("this event is private"))
     if etag not in (None, item.etag):
-        raise ObjectChanged("the event has been changed meanwhile")
+        raise ObjectChanged(tr("the event has been changed meanwhile"))
     series = item.content.series
     if series.first is not None and series.repeats and not key:
         return item, series.find(series.first.start) or series.first
     if (occurrence := item.content.find(key)) is None and key:
-        raise NoSuchObject("the series has no event at this time")
+        raise NoSuchObject(tr("the series has no event at this time"))
     return item, occurrence
 
 
@@ -282,15 +285,15 @@ def _new_times(fields: EventFields, old: Occurrence | None) -> tuple[Time, Time]
     else:
         end = later(start, timedelta(hours=1) if has_clock else timedelta(days=1))
     if isinstance(end, datetime) != has_clock or (zone_of(start) is None) != (zone_of(end) is None):
-        raise BadEvent("start and end have to be both dates, or both times")
+        raise BadEvent(tr("start and end have to be both dates, or both times"))
     if instant(end) < instant(start):
-        raise BadEvent("the event ends before it starts")
+        raise BadEvent(tr("the event ends before it starts"))
     return start, later(start, timedelta(days=1)) if end == start and not has_clock else end
 
 
 def _in_zone(value: Time, model: Time | None) -> Time:
     if not EARLIEST <= wall_clock(value) <= LATEST:
-        raise BadEvent(f"the year {value.year} is not possible")
+        raise BadEvent(tr("the year {year} is not possible", year=value.year))
     if not isinstance(value, datetime):
         return value
     if isinstance(value.tzinfo, timezone):
@@ -321,7 +324,7 @@ def _set_privacy(events: list[Component], fields: EventFields, old: CalendarObje
 def _not_empty(content: CalendarObject) -> CalendarObject:
     content.check()
     if not any(content.occurrences(-inf, inf)):
-        raise BadEvent("the repetition ends before the event starts")
+        raise BadEvent(tr("the repetition ends before the event starts"))
     return content
 
 
@@ -376,7 +379,9 @@ def _check_move(
 ) -> None:
     target.check(content)
     if target.owner != view.owner and any(each.get("ATTENDEE") for each in content.components):
-        raise NotAllowed("an event with attendees moves only between calendars of the same owner")
+        raise NotAllowed(
+            tr("an event with attendees moves only between calendars of the same owner")
+        )
 
 
 async def _move(view: CalendarView[Edit], item: Item, target: CalendarView[Edit]) -> Item:
@@ -397,11 +402,18 @@ async def _move(view: CalendarView[Edit], item: Item, target: CalendarView[Edit]
 async def _copy(item: Item, target: CalendarView[Edit], *, is_same_owner: bool) -> Item:
     if present := await target.find(item.uid):
         if present.data != item.data:
-            raise BadEvent(f"the calendar “{target.title}” has this event already")
+            raise BadEvent(
+                tr("the calendar “{title}” has this event already", title=target.shown_title)
+            )
         return present
     name = name_for(item.uid) if await target.get_many([item.name]) else item.name
     if name != item.name and await target.get_many([name]):
-        raise BadEvent(f"the calendar “{target.title}” has another event with the name of this one")
+        raise BadEvent(
+            tr(
+                "the calendar “{title}” has another event with the name of this one",
+                title=target.shown_title,
+            )
+        )
     # The right to send messages under the organizer's address does not pass to another owner.
     notes = {key: x for key, x in item.notes.items() if is_same_owner or key != ORGANIZER}
     await target.write([target.as_put(name, item.content, notes)], ignores_quota=is_same_owner)

@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import define, field
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.calendars import FEATURE, Calendars
@@ -76,18 +77,22 @@ class EventNotes:
     async def _create(self, view: CalendarView[BusyTimes], name: str) -> Document:
         item = await view.get(name)
         if not can_add_notes(view, item):
-            raise NotAllowed("only those who can change the organizer's event can add notes to it")
+            raise NotAllowed(
+                tr("only those who can change the organizer's event can add notes to it")
+            )
         if document := await self.find(view, item):
             return document
         series, first = item.content.series, item.content.find("")
         if first is None:
-            raise BadEvent("an event without a date cannot have notes")
+            raise BadEvent(tr("an event without a date cannot have notes"))
         # `Editor.update` compares the attachments with those of this occurrence.
         shown = ((series.repeats and series.find(first.start)) or first).component
         title = title_of(first.component)
         label = title[:100] if series.repeats else f"{first.start:%Y-%m-%d} {title[:100]}"
         folder = DocumentFolder(_audience(view, item), label, label, parent="Meeting notes")
-        document = await self._documents.create(view.user, folder, f"Notes - {title}")
+        document = await self._documents.create(
+            view.user, folder, translate(tr("Notes - {title}", title=title))
+        )
         attachments = [each for each in attachments_of(shown) if each.url]
         attachments.append(Attachment(document.url, document.name, "text/html"))
         await self._editor.update(view, name, EventFields(attachments=attachments), etag=item.etag)

@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import quote, unquote, urljoin, urlsplit
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.outside_http import USER_AGENT, AddressRefused, Answer, OutsideHttp
 
 MAX_REDIRECTS: Final = 5
@@ -105,9 +106,9 @@ async def _follow(
             url = feed_url(urljoin(url, answer.header("location")))
         except (ValueError, BadSubscription):
             raise BadSubscription(
-                "the server redirects to an address that cannot be used"
+                tr("the server redirects to an address that cannot be used")
             ) from None
-    raise BadSubscription(f"the server redirects more than {MAX_REDIRECTS} times")
+    raise BadSubscription(tr("the server redirects more than {limit} times", limit=MAX_REDIRECTS))
 
 
 def feed_url(address: str) -> str:
@@ -130,4 +131,4 @@ def feed_url(address: str) -> str:
             return f"{_SCHEMES[parts.scheme]}://{quote(login, '%:')}{at}{place}{rest}"
     except ValueError:
         pass
-    raise BadSubscription("the address of a calendar begins with https:// or webcal://")
+    raise BadSubscription(tr("the address of a calendar begins with https:// or webcal://"))

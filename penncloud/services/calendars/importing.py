@@ -14,6 +14,7 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr, translate
 from penncloud.platform.long_work import Pace, chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
@@ -43,7 +44,7 @@ MAX_ZIP_FILES: Final = 200
 MAX_UNPACKED_BYTES: Final = 4 * MAX_FILE_BYTES
 _SUFFIXES: Final = (".ics", ".ical", ".icalendar", ".ifb", ".vcs")
 _STAMP: Final = re.compile(rb"\nDTSTAMP[;:].*")
-_DIFFERS: Final = (
+_DIFFERS: Final = tr(
     "an event is left out, because the calendar has its UID with another time or title"
 )
 _AT_ONCE: Final = 200
@@ -70,7 +71,11 @@ class ImportReport(msgspec.Struct):
     def fail(self, what: str, reason: object, line: int = 0) -> None:
         self.failed += 1
         if len(self.problems) < MAX_NAMED_PROBLEMS:
-            self.problems.append(f"{what}: {reason}" + (f" (line {line})" if line else ""))
+            self.problems.append(
+                tr("{name}: {reason} (line {line})", name=what, reason=reason, line=line)
+                if line
+                else tr("{name}: {reason}", name=what, reason=reason)
+            )
 
 
 async def import_file(
@@ -96,8 +101,8 @@ async def import_file(
         except BadCollection as error:
             report.fail(title, error)
             continue
-        if view.title not in report.calendars:
-            report.calendars.append(view.title)
+        if (shown := translate(view.shown_title)) not in report.calendars:
+            report.calendars.append(shown)
         async for puts, lines in _puts(view, file.objects(), report, file):
             for batch in batches(puts):
                 added, present = await add_missing(view, batch)
@@ -108,8 +113,11 @@ async def import_file(
                 on_progress(report.added + report.present)
         notes = file.notes.sentences()
         if len(report.notes) > MAX_NAMED_PROBLEMS and notes:
-            notes = [f"Further notes: {len(notes)}."]
-        report.notes += [f"{name[:200]}: {each}" if name else each for each in notes]
+            notes = [tr("Further notes: {number}.", number=Number(len(notes)))]
+        report.notes += [
+            f"{name[:200]}: {each}" if name else each for each in map(translate, notes)
+        ]
+    report.problems = [translate(each) for each in report.problems]
     return report
 
 
@@ -223,21 +231,25 @@ async def _files(
             return
         # Reading the directory of a zip file cannot give way.
         if data.count(b"PK\1\2") > 50 * MAX_ZIP_FILES:
-            raise ObjectTooLarge("it contains too many files; export only the calendars")
+            raise ObjectTooLarge(tr("it contains too many files; export only the calendars"))
         archive = zipfile.ZipFile(BytesIO(data))
     except (BadObject, zipfile.BadZipFile, ValueError, NotImplementedError) as error:
-        reason = error if isinstance(error, BadObject) else "the zip file is damaged"
-        raise BadImport(f"the file cannot be imported: {reason}") from None
+        reason = error if isinstance(error, BadObject) else tr("the zip file is damaged")
+        raise BadImport(tr("the file cannot be imported: {reason}", reason=reason)) from None
     members = [
         each
         for each in archive.infolist()
         if each.filename.lower().endswith(_SUFFIXES) and "/._" not in "/" + each.filename
     ]
     if not members:
-        raise BadImport("the zip file contains no calendar: no name in it ends with .ics")
+        raise BadImport(tr("the zip file contains no calendar: no name in it ends with .ics"))
     if len(members) > MAX_ZIP_FILES or sum(each.file_size for each in members) > MAX_UNPACKED_BYTES:
         raise BadImport(
-            f"a zip file can contain {MAX_ZIP_FILES} calendars with {MAX_UNPACKED_BYTES // 1_000_000} MB"
+            tr(
+                "a zip file can contain {limit} calendars with {megabytes} MB",
+                limit=MAX_ZIP_FILES,
+                megabytes=MAX_UNPACKED_BYTES // 1000000,
+            )
         )
     for member in members:
         try:
@@ -258,12 +270,12 @@ async def _unpacked(
         zipfile.ZIP_STORED,
         zipfile.ZIP_DEFLATED,
     ):
-        raise BadObject("it is encrypted or packed in an unusual way; unpack it first")
+        raise BadObject(tr("it is encrypted or packed in an unusual way; unpack it first"))
     pace, content = Pace(environment), BytesIO()
     try:
         with archive.open(member) as source:
             while content.tell() <= MAX_FILE_BYTES and content.write(source.read(_PIECE_BYTES)):
                 await pace.step()
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError):
-        raise BadObject("it is damaged") from None
+        raise BadObject(tr("it is damaged")) from None
     return content.getvalue()

@@ -8,15 +8,16 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 
-REMINDER: Final = Kind("reminder", "Reminders of events", is_mailed=False)
-SHARED: Final = Kind("calendar_share", "Calendars shared with you")
-INVITATION: Final = Kind("invitation", "Invitations to events, and their changes")
-ANSWER: Final = Kind("invitation_answer", "Answers to your invitations", is_mailed=False)
+REMINDER: Final = Kind("reminder", tr("Reminders of events"), is_mailed=False)
+SHARED: Final = Kind("calendar_share", tr("Calendars shared with you"))
+INVITATION: Final = Kind("invitation", tr("Invitations to events, and their changes"))
+ANSWER: Final = Kind("invitation_answer", tr("Answers to your invitations"), is_mailed=False)
 _MAX_KEY_BYTES: Final = 200
 
 

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars
@@ -42,11 +43,11 @@ async def preferences_of(calendars: Calendars, user: str) -> Preferences:
 async def set_preferences(calendars: Calendars, user: str, chosen: Preferences) -> None:
     """Raises BadCollection."""
     if not 0 <= (chosen.reminder_minutes or 0) <= MAX_ALARM_MINUTES:
-        raise BadCollection("a reminder is at most four weeks before the event")
+        raise BadCollection(tr("a reminder is at most four weeks before the event"))
     if chosen.work_end <= chosen.work_start:
-        raise BadCollection("the working hours end before they start")
+        raise BadCollection(tr("the working hours end before they start"))
     if not chosen.work_days:
-        raise BadCollection("choose at least one working day")
+        raise BadCollection(tr("choose at least one working day"))
     properties = {_PREFERENCES: msgspec.json.encode(chosen).decode()}
     await calendars.update(await calendars.open(user), properties=properties)
 

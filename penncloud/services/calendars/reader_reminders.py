@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.calendars.calendars import Calendars
@@ -82,10 +83,14 @@ class ReaderReminders:
     ) -> None:
         """Set the reminders of an event, or of all others. Raises NotAllowed and BadCollection."""
         if not _can_choose(view, item):
-            raise NotAllowed("you can be reminded only of events whose details you see")
+            raise NotAllowed(tr("you can be reminded only of events whose details you see"))
         if len(minutes) > MAX_ALARMS or not all(0 <= x <= MAX_LEAD_DAYS * 1440 for x in minutes):
             raise BadCollection(
-                f"you can have {MAX_ALARMS} reminders, up to {MAX_LEAD_DAYS} days before an event"
+                tr(
+                    "you can have {limit} reminders, up to {days} days before an event",
+                    limit=MAX_ALARMS,
+                    days=MAX_LEAD_DAYS,
+                )
             )
         key, choices = key_of(item) if item else ALL_EVENTS, choices_of(view)
         choice = Choice(tuple(sorted(set(minutes))), int(self._common.environment.now()))
@@ -148,7 +153,10 @@ class ReaderReminders:
         if past := keys - {key_of(each) async for each in coming}:
             return past
         raise BadCollection(
-            f"you have reminders for {MAX_EVENTS} events here; set one for the whole calendar instead"
+            tr(
+                "you have reminders for {limit} events here; set one for the whole calendar instead",
+                limit=MAX_EVENTS,
+            )
         )
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import Listed, Moment, tr, wording_of
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.notifications import (
     Notification,
@@ -44,12 +45,14 @@ from penncloud.services.calendars.reader_reminders import (
     choices_of,
     key_of,
 )
-from penncloud.services.calendars.scheduling.texts import period_of
+from penncloud.services.calendars.scheduling.texts import NO_TITLE, period_of
+from penncloud.services.calendars.titles import event_title
 from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView, Item, event_url
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender
 from penncloud.services.formats.addresses import comparable
+from penncloud.services.formats.times import day_message
 from penncloud.services.identity.profiles import find_zone
 
 # After an outage, a reminder is still sent this long after its time, unless its event is over.
@@ -229,26 +232,32 @@ class Reminders:
 
     async def _send(self, user: str, reminder: _Reminder, zone: tzinfo) -> None:
         view, occurrence = reminder.view, reminder.occurrence
-        title = " ".join(occurrence.component.text("SUMMARY").split())[:200] or "(no title)"
-        when, place = _when(occurrence, zone), occurrence.component.text("LOCATION")
+        component, is_task = occurrence.component, occurrence.component.name == "VTODO"
+        title = event_title(view, reminder.item, component)
+        title = title if wording_of(title) else " ".join(title.split())[:200] or NO_TITLE
+        when, place = _when(occurrence, zone), component.text("LOCATION")
+        moment = occurrence.end if is_task else occurrence.start
+        period = None if reminder.is_mail else period_of(moment, moment, when)
+        when = period.written if period else when
+        when = tr("Due {time}", time=when) if is_task else when
         url = event_url(view, reminder.item.name, occurrence.key)
-        if occurrence.component.name == "VTODO":
+        if is_task:
             url = "/calendar?view=tasks"
         elif occurrence.component.name != "VEVENT":
             url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
         if reminder.is_mail:
             # Ignore the alarm's ATTENDEE lines, so that an alarm cannot send mail to other people.
             link = self._common.http.lb_url and self._common.http.lb_url.rstrip("/") + url
-            text = "\n".join(filter(None, [title, when, place, link])) + "\n"
+            text = Listed.of([*filter(None, [title, when, place, link]), ""], "\n")
             address, token = f"{user}@{self._common.cluster.domain}", f"{user}/{reminder.digest}"
-            await self._notices.send(address, f"Reminder: {title}", text, f"reminder/{token}")
+            await self._notices.send(
+                address, tr("Reminder: {title}", title=title), text, f"reminder/{token}"
+            )
         else:
             key, text = (
                 reminder_key(view, reminder.item, reminder.digest),
-                ", ".join(filter(None, [when, place])),
+                Listed.of(filter(None, [when, place]), ", "),
             )
-            moment = occurrence.end if occurrence.component.name == "VTODO" else occurrence.start
-            period = period_of(moment, moment, when.removeprefix("Due "))
             await self._common.notifications.add(
                 user, Notification(key, REMINDER.name, title, text, url, user, period=period)
             )
@@ -264,5 +273,8 @@ def _when(occurrence: Occurrence, zone: tzinfo) -> str:
     # `UTC` itself stands for a user whose zone is not known.
     shown = (zone is UTC and zone_of(occurrence.start)) or zone
     time = datetime.fromtimestamp(occurrence.span(zone)[is_task], shown)
-    text = f"{'Due ' * is_task}{time:%a}, {time.day} {time:%b}"
-    return text if occurrence.is_all_day else f"{text}, {time:%H:%M %Z}"
+    text = f"{time:%a}, {time.day} {time:%b}"
+    if occurrence.is_all_day:
+        return day_message(time, "MMMEd", text)
+    moment = Moment(time.replace(tzinfo=None), "MMMEdjm", f"{text}, {time:%H:%M}")
+    return Listed.of((moment, f"{time:%Z}"), " ")

@@ -13,6 +13,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
@@ -23,11 +24,12 @@ from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import zone_of
+from penncloud.services.calendars.titles import event_title
 from penncloud.services.calendars.view import CalendarView, Item, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
 
-EVENT: Final = ResultKind("event", "Events", "calendar")
+EVENT: Final = ResultKind("event", tr("Events"), "calendar")
 _MAX_CHECKED: Final = 200  # objects that one page reads
 _MAX_TEXT_CHARACTERS: Final = 20_000
 # If one word is in fewer events, reading these is faster than looking up the other words.
@@ -64,7 +66,7 @@ class EventSearch:
 
     async def find(self, user: str, query: SearchQuery, *, limit: int, after: str) -> Found:
         if after and not (after.isdecimal() and len(after) < 9):
-            raise BadQuery("This position in the results is invalid.")
+            raise BadQuery(tr("This position in the results is invalid."))
         if query.filters or not (ranges := tuple(query.ranges)):
             return Found()
         seen, person = await both(self._calendars.of(user), self._common.people.get(user))
@@ -91,7 +93,9 @@ class EventSearch:
             position += len(some)
         has_more = position < sum(len(each.names) for each in found)
         is_complete = all(each.is_complete for each in found)
-        note = "" if is_complete else "Very many events match. Add a word to see all."
+        note = (
+            "" if is_complete else translate(tr("Very many events match. Add a word to see all."))
+        )
         return Found(results, has_more, str(position) if has_more else "", note)
 
     async def _candidates(
@@ -169,10 +173,10 @@ def _result(
     details = " · ".join(filter(None, (event.text("LOCATION"), event.text("DESCRIPTION"))))
     return Result(
         EVENT.name,
-        event.text("SUMMARY") or "Untitled",
+        translate(event_title(view, item, event) or tr("Untitled")),
         event_url(view, item.name, shown.key),
         snippet(details[:_MAX_TEXT_CHARACTERS], query),
-        view.title,
+        translate(view.shown_title),
         shown.span(zone)[0],
         "" if zone_of(shown.start) else shown.start.isoformat(),
     )

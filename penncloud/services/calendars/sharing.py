@@ -15,6 +15,7 @@ from urllib.parse import quote
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.rights import Manage, NotAllowed
@@ -42,9 +43,9 @@ LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
 _LINK_RIGHT: Final = "link-right"
 _TEXTS: Final = {
-    "busy": "You can see its busy times.",
-    "read": "You can see its events.",
-    "write": "You can see and change its events.",
+    "busy": tr("You can see its busy times."),
+    "read": tr("You can see its events."),
+    "write": tr("You can see and change its events."),
 }
 
 
@@ -88,12 +89,12 @@ class CalendarSharing:
         items = _grant_items(view.require(Manage))
         common, known = self._common, {each.name for each in await self.shares(view)}
         if not names:
-            raise CannotGrant("name a person or group")
+            raise CannotGrant(tr("name a person or group"))
         for name in names:
             if name == view.owner:
-                raise CannotGrant(f"the calendar belongs to {name}")
+                raise CannotGrant(tr("the calendar belongs to {name}", name=name))
             if not await common.accounts.exists(name) and not await find_group(common.table, name):
-                raise CannotGrant(f"there is no user or group “{name[:100]}”")
+                raise CannotGrant(tr("there is no user or group “{name}”", name=name[:100]))
         given, ended = reversed(items) if right == "busy" else items
         for name in names:
             await common.grants.give(
@@ -128,7 +129,12 @@ class CalendarSharing:
     async def leave(self, view: CalendarView[BusyTimes]) -> None:
         """End the share with the user, who needs no right for this. Raises NotAllowed."""
         if not await self.can_leave(view):
-            raise NotAllowed(f"“{view.title}” is not shared with you by name; you can hide it")
+            raise NotAllowed(
+                tr(
+                    "“{title}” is not shared with you by name; you can hide it",
+                    title=view.shown_title,
+                )
+            )
         for item in (view.collection.id, busy_item(view.collection)):
             await self._common.grants.revoke(FEATURE, view.owner, item, view.user)
         await self._calendars.report_ended_rights(view.owner)
@@ -196,7 +202,7 @@ class CalendarSharing:
                 return self._calendars.for_visitor(
                     each, shows_details=shows_all, is_of_group=is_of_group
                 )
-        raise NoSuchCollection("this link does not exist, or it has been revoked")
+        raise NoSuchCollection(tr("this link does not exist, or it has been revoked"))
 
     async def is_suspended(self, view: CalendarView[BusyTimes]) -> bool:
         """Return whether the calendar has a link that does not work. This needs no right."""
@@ -209,12 +215,20 @@ class CalendarSharing:
 
     async def _notify(self, view: CalendarView[BusyTimes], name: str, right: ShareRight) -> None:
         common, users = self._common, await self._users(name)
-        title = view.title if view.is_of_group else view.collection.title or view.collection.name
+        title = (
+            view.shown_title
+            if view.is_of_group or view.is_own
+            else view.collection.title or view.collection.name
+        )
         key = view.owner + SEPARATOR + view.collection.name
         notification = Notification(
             f"{share_key(view.owner, view.collection.id)}/{int(common.environment.now())}",
             SHARED.name,
-            f"{(await common.people.get(view.user)).label} has shared the calendar “{title}”",
+            tr(
+                "{name} has shared the calendar “{title}”",
+                name=(await common.people.get(view.user)).label,
+                title=title,
+            ),
             _TEXTS[right],
             f"/calendar/{quote(key, safe='')}/settings",
             view.user,

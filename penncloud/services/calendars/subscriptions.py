@@ -17,6 +17,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
 from penncloud.platform.cancellation import cancellable
+from penncloud.platform.i18n import Wording, message_of, tr, translate, trn, wording_of
 from penncloud.platform.outside_http import Answer, RequestFailed
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Manage
@@ -55,6 +56,7 @@ _FETCHES: Final = Limit("calendar-fetch", MAX_FETCHES_PER_MINUTE, 60.0)
 _CHECKED: Final = "source-checked"
 _UPDATED: Final = "source-updated"
 _PROBLEM: Final = "source-problem"
+_WORDING: Final = "source-problem-wording"
 _CONDITIONS: Final = {"etag": "if-none-match", "last-modified": "if-modified-since"}
 
 
@@ -74,9 +76,12 @@ def subscription_of(view: CalendarView[BusyTimes]) -> Subscription | None:
     if not properties.get(SOURCE, "").startswith(("https://", "http://")):
         return None
     updated = utc_time(float(properties[_UPDATED])) if _UPDATED in properties else None
-    return Subscription(
-        view.key, view.title, properties[SOURCE], updated, properties.get(_PROBLEM, "")
-    )
+    problem = properties.get(_PROBLEM, "")
+    if problem and _WORDING in properties:
+        message = msgspec.json.decode(properties[_WORDING], type=Wording).message()
+        # An earlier release changes only the English text.
+        problem = translate(message) if message == problem else problem
+    return Subscription(view.key, view.title, properties[SOURCE], updated, problem)
 
 
 class Subscriptions:
@@ -113,7 +118,7 @@ class Subscriptions:
     async def refresh(self, view: CalendarView[BusyTimes]) -> None:
         """Fetch it now, and note a problem in it. Raises BadSubscription and TooManyAttempts."""
         if subscription_of(view) is None:
-            raise BadSubscription(f"“{view.title}” is not a subscription of yours")
+            raise BadSubscription(tr("“{title}” is not a subscription of yours", title=view.title))
         await self._count_fetch(view.user)
         await self._refresh(view.require(Manage))
 
@@ -135,9 +140,13 @@ class Subscriptions:
         url, present = feed_url(address), await self.all(user)
         for each in present:
             if each.url == url:
-                raise BadSubscription(f"you have this calendar already, as “{each.title}”")
+                raise BadSubscription(
+                    tr("you have this calendar already, as “{title}”", title=each.title)
+                )
         if len(present) >= MAX_SUBSCRIPTIONS:
-            raise BadSubscription(f"you can have at most {MAX_SUBSCRIPTIONS} subscriptions")
+            raise BadSubscription(
+                tr("you can have at most {limit} subscriptions", limit=MAX_SUBSCRIPTIONS)
+            )
         return url
 
     async def _create(self, user: str, url: str, title: str, color: str) -> CalendarView[Manage]:
@@ -164,7 +173,7 @@ class Subscriptions:
             else:
                 await self._store(view, answer, await self._read(answer))
         except BadSubscription as error:
-            await self._note(view, {_PROBLEM: str(error)})
+            await self._note(view, {_PROBLEM: message_of(error)})
 
     async def _store(self, view: CalendarView[Manage], answer: Answer, file: CalendarFile) -> None:
         # Without conditions, the next refresh gets all again, and reports a remaining problem again.
@@ -172,12 +181,15 @@ class Subscriptions:
         try:
             report = await mirror(view, _objects(file))
         except QuotaExceeded:
-            state[_PROBLEM] = "your storage is full"
+            state[_PROBLEM] = tr("your storage is full")
         else:
             state |= {_UPDATED: str(self._now()), _PROBLEM: None}
             if report.failed:
-                state[_PROBLEM] = (
-                    f"{report.failed} of its events cannot be read, such as {report.problems[0]}"
+                state[_PROBLEM] = trn(
+                    "{count} of its events cannot be read, such as {example}",
+                    "{count} of its events cannot be read, such as {example}",
+                    report.failed,
+                    example=report.problems[0],
                 )
             else:
                 for header, condition in _CONDITIONS.items():
@@ -187,29 +199,36 @@ class Subscriptions:
         await self._note(view, state)
 
     async def _note(self, view: CalendarView[BusyTimes], state: Mapping[str, str | None]) -> None:
+        if _PROBLEM in state:
+            problem = state[_PROBLEM]
+            wording = wording_of(problem or "")
+            stored = msgspec.json.encode(wording).decode() if wording else None
+            state = {**state, _PROBLEM: problem and str(problem), _WORDING: stored}
         await self._calendars.update(view, properties={**state, _CHECKED: str(self._now())})
 
     async def _read(self, answer: Answer) -> CalendarFile:
         if answer.status != 200:
-            hints = {
-                401: ": it wants a password",
-                403: ": it is not public",
-                404: ": there is no such calendar",
+            known = {
+                401: tr("the server has answered with status 401: it wants a password"),
+                403: tr("the server has answered with status 403: it is not public"),
+                404: tr("the server has answered with status 404: there is no such calendar"),
             }
-            hint = hints.get(answer.status, "")
-            raise BadSubscription(f"the server has answered with status {answer.status}{hint}")
+            other = tr("the server has answered with status {status}", status=answer.status)
+            raise BadSubscription(known.get(answer.status, other))
         if is_page(answer):
             raise BadSubscription(
-                "the answer is a web page, not an iCalendar file; "
-                "use the address that its service calls ICS or iCal, which needs no login"
+                tr(
+                    "the answer is a web page, not an iCalendar file; use the address that its service "
+                    "calls ICS or iCal, which needs no login"
+                )
             )
         try:
             file = await CalendarFile.read(self._common.environment, content_of(answer))
         except BadObject as error:
-            raise BadSubscription(f"the answer cannot be used: {error}") from None
+            raise BadSubscription(tr("the answer cannot be used: {error}", error=error)) from None
         # The events that a cut file lacks would be deleted.
         if b"END:VCALENDAR" not in answer.body[-2000:].replace(b"\0", b"").upper():
-            raise BadSubscription("the calendar is incomplete")
+            raise BadSubscription(tr("the calendar is incomplete"))
         return file
 
     async def _fetch(self, url: str, conditions: Mapping[str, str]) -> Answer:
@@ -220,10 +239,10 @@ class Subscriptions:
             return await fetching.addTimeout(TIMEOUT_S, self._common.environment.reactor)
         except DeferredTimeout:
             raise BadSubscription(
-                f"the server has not answered within {TIMEOUT_S} seconds"
+                tr("the server has not answered within {seconds} seconds", seconds=TIMEOUT_S)
             ) from None
         except RequestFailed as error:
-            raise BadSubscription(str(error)) from None
+            raise BadSubscription(message_of(error)) from None
 
 
 def _due_s(view: CalendarView[BusyTimes]) -> float:

@@ -13,6 +13,7 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit, NotAllowed, Read
@@ -117,9 +118,9 @@ class Tasks:
         for item in await view.get_many([name]):
             if item.content.kind == "VTODO":
                 if item.is_masked:
-                    raise NotAllowed("this task is private")
+                    raise NotAllowed(tr("this task is private"))
                 return Task.of(view.require(Read), item)
-        raise NoSuchObject("the task does not exist")
+        raise NoSuchObject(tr("the task does not exist"))
 
     async def create(
         self, view: CalendarView[BusyTimes], fields: TaskFields, uid: str = ""
@@ -155,14 +156,14 @@ class Tasks:
         try:
             return await view.put(task.item.name, content, task.item.etag)
         except ObjectChanged:
-            raise ObjectChanged("the task has been changed meanwhile") from None
+            raise ObjectChanged(tr("the task has been changed meanwhile")) from None
 
     def _changed(self, old: CalendarObject, fields: TaskFields) -> CalendarObject:
         if fields.title is not UNSET and not fields.title.strip():
-            raise BadTask("a task needs a title")
+            raise BadTask(tr("a task needs a title"))
         due = todos.due_of(old) if fields.due is UNSET else fields.due
         if due is None and (old.series.repeats if fields.rule is UNSET else fields.rule):
-            raise BadTask("a task that repeats needs a due date")
+            raise BadTask(tr("a task that repeats needs a due date"))
         if fields.due is UNSET and fields.rule is UNSET:
             draft = rebuilt(old, [each.copy() for each in old.components])
         else:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.components import Property
@@ -56,7 +57,7 @@ async def undo(
         view = await calendars.open(user, step.calendar)
         present = next(iter(await view.get_many([step.name])), None)
         if step.etag != (present.etag if present else ""):
-            raise ObjectChanged("the event has been changed meanwhile")
+            raise ObjectChanged(tr("the event has been changed meanwhile"))
         found.append((step, view, present))
     for step, view, present in found:
         if not step.earlier:

@@ -23,6 +23,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, Number, tr
 from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Edit, Level, Manage, NotAllowed, Read, Right
@@ -93,11 +94,9 @@ _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
 _READ_AT_ONCE: Final = 200
-_REFUSALS: Final = {
-    Right.READ: "you see only the busy times of",
-    Right.EDIT: "you cannot change",
-    Right.MANAGE: "only its owner can do this with",
-}
+FROM_CONTACTS: Final = "contacts"  # the `SOURCE` of birthdays
+_DEFAULT_TITLE: Final = tr("Calendar")
+BIRTHDAYS_TITLE: Final = tr("Birthdays")
 
 
 # In a type, tells that no more than the right to see busy times has been checked.
@@ -216,6 +215,20 @@ class CalendarView(Generic[_Checked_co]):
         return self.owner if self.is_of_group and is_plain else f"{title} ({self.owner})"
 
     @property
+    def shown_title(self) -> str:
+        """The `title`, as a message while it is the one that the cloud has given."""
+        given, title = BIRTHDAYS_TITLE if self.has_birthdays else _DEFAULT_TITLE, self.title
+        if self.collection.name != DEFAULT and not self.has_birthdays:
+            return title
+        if title == f"{given} ({self.owner})":
+            return Listed.of((given, f"({self.owner})"), " ")
+        return given if title == given else title
+
+    @property
+    def has_birthdays(self) -> bool:
+        return self.collection.properties.get(SOURCE) == FROM_CONTACTS
+
+    @property
     def description(self) -> str:
         return self.personal.get(DESCRIPTION, self.collection.description if self.can_read else "")
 
@@ -275,7 +288,17 @@ class CalendarView(Generic[_Checked_co]):
     def require(self, level: type[Level]) -> CalendarView[Level]:
         """Raises NotAllowed. For `Edit`, also if the objects have a `SOURCE`."""
         if self.right < level.right or (level.right == Right.EDIT and not self.can_write):
-            raise NotAllowed(f"{_REFUSALS[level.right]} the calendar “{self.title}”")
+            title = self.shown_title
+            refusals = {
+                Right.READ: tr(
+                    "you see only the busy times of the calendar “{title}”", title=title
+                ),
+                Right.EDIT: tr("you cannot change the calendar “{title}”", title=title),
+                Right.MANAGE: tr(
+                    "only its owner can do this with the calendar “{title}”", title=title
+                ),
+            }
+            raise NotAllowed(refusals[level.right])
         return cast("CalendarView[Level]", self)
 
     def stored(self: CalendarView[Read]) -> Contents:
@@ -299,7 +322,7 @@ class CalendarView(Generic[_Checked_co]):
         """Raises NoSuchObject."""
         for item in await self.get_many([name]):
             return item
-        raise NoSuchObject("the event does not exist")
+        raise NoSuchObject(tr("the event does not exist"))
 
     async def get_many(self, names: Iterable[str]) -> list[Item]:
         """Return those of some objects that exist."""
@@ -348,7 +371,7 @@ class CalendarView(Generic[_Checked_co]):
     async def changes(self, token: str, limit: int) -> Changes:
         """See `Contents.changes`."""
         if token and not token.endswith(self._suffix):
-            raise UnknownToken("the sync token is unknown")
+            raise UnknownToken(tr("the sync token is unknown"))
         found = await self._contents.changes(token.removesuffix(self._suffix), limit)
         if self.can_read:
             return found
@@ -384,7 +407,12 @@ class CalendarView(Generic[_Checked_co]):
             async for each in paced(environment, item.content.occurrences(start_s, end_s, zone)):
                 shown.append(Shown(item, each, *each.span(zone)))
                 if len(shown) > MAX_OCCURRENCES:
-                    raise TooManyRepetitions(f"this time has more than {MAX_OCCURRENCES:,} events")
+                    raise TooManyRepetitions(
+                        tr(
+                            "this time has more than {limit} events",
+                            limit=Number(MAX_OCCURRENCES, has_commas=True),
+                        )
+                    )
         return await paced_sorted(environment, shown, lambda x: (x.start_s, x.end_s, x.item.name))
 
     async def put(
@@ -422,9 +450,15 @@ class CalendarView(Generic[_Checked_co]):
         """Raise BadObject or NotAllowed unless the user can store an object here."""
         content.check()
         if content.kind not in self.kinds:
-            raise UnsupportedComponent(f"the calendar “{self.title}” takes no {content.kind}")
+            raise UnsupportedComponent(
+                tr(
+                    "the calendar “{title}” takes no {kind}",
+                    title=self.shown_title,
+                    kind=content.kind,
+                )
+            )
         if content.is_private and not self.is_own and not self.is_of_group:
-            raise NotAllowed("only the owner of a calendar can have private events in it")
+            raise NotAllowed(tr("only the owner of a calendar can have private events in it"))
 
     def as_put(
         self,
@@ -512,12 +546,12 @@ class CalendarView(Generic[_Checked_co]):
         stored = next(iter(await self._contents.objects([name])), None)
         old = self._item(stored) if stored else None
         if old is None and new is None:
-            raise NoSuchObject("the event does not exist")
+            raise NoSuchObject(tr("the event does not exist"))
         if etag is not None and etag not in ((old.etag, "*") if old else ("",)):
-            raise ObjectChanged("the event has been changed meanwhile")
+            raise ObjectChanged(tr("the event has been changed meanwhile"))
         # Managers can delete private events, because their authors may have left the group.
         if old and old.is_masked and (new or not self.can_manage):
-            raise NotAllowed("this event is private")
+            raise NotAllowed(tr("this event is private"))
         if old and new and old.uid != new.uid:
             raise UidTaken(name)  # RFC 4791, 5.3.2.1
         change = Change(self, name, old, new, dict(old.notes if old else {}))

@@ -10,6 +10,7 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, tr
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 # The name and the id of the collection that every owner has from the start.
@@ -48,7 +49,7 @@ class UidTaken(BadObject):
     """The object `name` of the collection has the same UID."""
 
     def __init__(self, name: str) -> None:
-        super().__init__(f"“{name}” has the same UID")
+        super().__init__(tr("“{name}” has the same UID", name=name))
         self.name = name
 
 
@@ -152,18 +153,24 @@ def batches(puts: Iterable[Put]) -> Iterator[list[Put]]:
 def check_size(data: bytes) -> None:
     """Raises ObjectTooLarge."""
     if len(data) > MAX_OBJECT_BYTES:
-        raise ObjectTooLarge(f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}")
+        raise ObjectTooLarge(
+            tr(
+                "it has {size} bytes, and the limit is {limit}",
+                size=Number(len(data), has_commas=True),
+                limit=Number(MAX_OBJECT_BYTES, has_commas=True),
+            )
+        )
 
 
 def check_put(put: Put) -> None:
     """Raise BadObject if `change` would refuse an object in any collection."""
     check_size(put.data)
     if not is_name(put.name):
-        raise BadObject(f"a name has 1 to {MAX_NAME_BYTES} bytes, and no slash")
+        raise BadObject(tr("a name has 1 to {limit} bytes, and no slash", limit=MAX_NAME_BYTES))
     if not 0 < len(put.uid) <= _MAX_UID_CHARACTERS:
-        raise BadObject(f"a UID has 1 to {_MAX_UID_CHARACTERS} characters")
+        raise BadObject(tr("a UID has 1 to {limit} characters", limit=_MAX_UID_CHARACTERS))
     if len(put.index) > MAX_INDEX_KEYS:
-        raise BadObject("it needs too many entries in the index")
+        raise BadObject(tr("it needs too many entries in the index"))
 
 
 def is_name(name: str) -> bool:

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import (
     TEXT,
     ChangeLog,
@@ -128,12 +129,12 @@ class Contents:
         collection = self.collection
         match = _TOKEN.fullmatch(token or f"{collection.epoch}-0-{collection.floor}")
         if match is None:
-            raise UnknownToken("the sync token is unknown")
+            raise UnknownToken(tr("the sync token is unknown"))
         # A first synchronization needs none of the deletions that were forgotten when it began.
         last, floor = int(match[2]), int(match[3] or match[2])
         is_ours = match[1] == collection.epoch or last == 0
         if not is_ours or last > collection.sequence or floor < collection.floor:
-            raise UnknownToken("the sync token is unknown or too old")
+            raise UnknownToken(tr("the sync token is unknown or too old"))
         if last == collection.sequence:
             return Changes((), collection.token, more=False)
         log = ChangeLog(LOG.under(collection.id))

@@ -13,6 +13,7 @@ from typing import Final, Generic, TypeVar, cast
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.records import Columns, RowKind, Slot
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right, check_right
@@ -32,7 +33,7 @@ class NoSuchItem(PennCloudError):
     """The item does not exist, or the user may not see it."""
 
     def __init__(self) -> None:
-        super().__init__("This does not exist, or is not shared with you.")
+        super().__init__(tr("This does not exist, or is not shared with you."))
 
 
 @frozen
@@ -59,7 +60,9 @@ class Item(Generic[_V, Checked]):
 
     def require(self, level: type[Level]) -> Item[_V, Level]:
         """Raises NotAllowed."""
-        refusal = "Only the owner can do this." if level is Manage else "You can only read this."
+        refusal = (
+            tr("Only the owner can do this.") if level is Manage else tr("You can only read this.")
+        )
         check_right(self.right, level, refusal)
         return cast("Item[_V, Level]", self)
 

@@ -22,6 +22,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import (
@@ -101,29 +102,42 @@ class Collections:
         if is_name(name) and (found := await self._row(owner).get(COLLECTIONS[name])):
             return replace(found, owner=owner)
         if name != DEFAULT:
-            raise NoSuchCollection(f"“{name}” does not exist")
+            raise NoSuchCollection(tr("“{name}” does not exist", name=name))
         return self._default(owner)
 
     async def refreshed(self, collection: Collection) -> Collection:
         """Read a collection again. Raises NoSuchCollection, also if another one has its name now."""
         present = await self.get(collection.owner, collection.name)
         if present.id != collection.id:
-            raise NoSuchCollection(f"“{collection.title}” has been deleted")
+            raise NoSuchCollection(tr("“{title}” has been deleted", title=collection.title))
         return present
 
     async def create(self, owner: str, name: str = "", **settings: Any) -> Collection:
         """Create a collection with `title`, `description` and `properties`. Raises BadCollection."""
         new_id = self.environment.entropy(8).hex()
         if not is_name(name or new_id):
-            raise BadCollection(f"a name has 1 to {MAX_NAME_BYTES} bytes, and no slash")
+            raise BadCollection(
+                tr("a name has 1 to {limit} bytes, and no slash", limit=MAX_NAME_BYTES)
+            )
         if len(await self.all(owner)) >= MAX_COLLECTIONS:
-            raise BadCollection(f"there can be at most {MAX_COLLECTIONS} {self.feature}")
+            refusals = {
+                "calendars": tr("there can be at most {limit} calendars", limit=MAX_COLLECTIONS),
+                "contacts": trc(
+                    "they are address books",
+                    "there can be at most {limit} contacts",
+                    limit=MAX_COLLECTIONS,
+                ),
+            }
+            other = tr(
+                "there can be at most {limit} {things}", limit=MAX_COLLECTIONS, things=self.feature
+            )
+            raise BadCollection(refusals.get(self.feature, other))
         if name != DEFAULT:
             with suppress(Conflict):
                 return await self._store(
                     Collection(new_id, owner=owner, name=name or new_id, **settings)
                 )
-        raise CollectionExists(f"“{name}” exists already")
+        raise CollectionExists(tr("“{name}” exists already", name=name))
 
     async def update(self, collection: Collection, **settings: Any) -> Collection:
         """Change what `create` takes. Raises BadCollection, and Conflict like `change`."""
@@ -133,7 +147,9 @@ class Collections:
     async def delete(self, collection: Collection) -> None:
         """Delete a collection with its objects. Raises BadCollection, NoSuchCollection."""
         if collection.name == DEFAULT:
-            raise BadCollection(f"“{collection.title}” is the default, and cannot be deleted")
+            raise BadCollection(
+                tr("“{title}” is the default, and cannot be deleted", title=collection.title)
+            )
         present = await self.refreshed(collection)
         column = COLLECTIONS[present.name]
         operations = [
@@ -255,7 +271,9 @@ class Collections:
         column = COLLECTIONS[collection.name]
         put = column.put(replace(collection, epoch=epoch))
         if len(put.value) > MAX_SETTINGS_BYTES and not operations:
-            raise BadCollection(f"the settings can have at most {MAX_SETTINGS_BYTES} bytes")
+            raise BadCollection(
+                tr("the settings can have at most {limit} bytes", limit=MAX_SETTINGS_BYTES)
+            )
         row = self._row(collection.owner)
         result = await row.mutate([column.if_version(collection.version), put, *operations])
         return replace(collection, epoch=epoch, version=result.version)
@@ -289,7 +307,9 @@ class AppProperties:
             merged = {**places.get(place, {}), **changes}
             places[place] = {name: value for name, value in merged.items() if value is not None}
             if len(APP_PROPERTIES.encode(places)) > MAX_SETTINGS_BYTES:
-                raise BadCollection(f"the settings can have at most {MAX_SETTINGS_BYTES} bytes")
+                raise BadCollection(
+                    tr("the settings can have at most {limit} bytes", limit=MAX_SETTINGS_BYTES)
+                )
             return places
 
         await self._row.update(APP_PROPERTIES, changed)

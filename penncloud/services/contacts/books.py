@@ -13,12 +13,14 @@ import msgspec
 from attrs import define
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import RowKind
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right, check_right
 from penncloud.services.collections.cells import COLLECTION_CELLS
 from penncloud.services.collections.collections import (
+    DEFAULT,
     BadCollection,
     Changes,
     Collection,
@@ -84,6 +86,13 @@ class AddressBook(Generic[Checked]):
         return self.collection.title or self.key
 
     @property
+    def shown_title(self) -> str:
+        """The `title`, as a message while it is the one that the cloud has given."""
+        if self.key == PEOPLE_KEY:
+            return tr("People at {domain}", domain=self.title.rpartition(" ")[2])
+        return tr("Contacts") if (self.key, self.title) == (DEFAULT, "Contacts") else self.title
+
+    @property
     def right(self) -> Right:
         return Right.READ if self.people else Right.MANAGE
 
@@ -97,7 +106,7 @@ class AddressBook(Generic[Checked]):
 
     def require(self, level: type[Level]) -> AddressBook[Level]:
         """Raises NotAllowed."""
-        refusal = "this address book lists the people of the cloud, and cannot be changed"
+        refusal = tr("this address book lists the people of the cloud, and cannot be changed")
         check_right(self.right, level, refusal)
         return cast("AddressBook[Level]", self)
 
@@ -259,7 +268,7 @@ class AddressBooks:
     async def create(self, user: str, key: str = "", **settings: Any) -> AddressBook[Manage]:
         """Create an address book, see `AddressBook.update`. Raises BadCollection."""
         if key == PEOPLE_KEY:
-            raise CollectionExists(f"“{key}” exists already")
+            raise CollectionExists(tr("“{key}” exists already", key=key))
         settings["properties"] = {**settings.get("properties", {}), _CATEGORIES: "[]"}
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created, self._renderer)
@@ -271,7 +280,9 @@ def _birthdays(contacts: Sequence[Summary]) -> set[tuple[str, str]]:
 
 def _checked(settings: dict[str, Any]) -> dict[str, Any]:
     if len(settings.get("title", "")) > MAX_TITLE_CHARS:
-        raise BadCollection(f"the name of an address book has at most {MAX_TITLE_CHARS} characters")
+        raise BadCollection(
+            tr("the name of an address book has at most {limit} characters", limit=MAX_TITLE_CHARS)
+        )
     if "title" in settings:
         settings["title"] = "".join(filter(str.isprintable, " ".join(settings["title"].split())))
     return settings

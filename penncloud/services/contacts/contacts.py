@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,6 +13,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit, Read
@@ -37,6 +39,7 @@ from penncloud.services.contacts.index import (
     mail_key,
     put_of,
 )
+from penncloud.services.contacts.regional import family_name_first, ordered_name
 from penncloud.services.contacts.vcard import Card, read_card
 from penncloud.store.table import Unavailable
 
@@ -49,15 +52,15 @@ _Item = TypeVar("_Item", Labelled, PostalAddress)
 class NoSuchContact(PennCloudError):
     """The contact does not exist."""
 
-    def __init__(self, text: str = "this contact does not exist") -> None:
-        super().__init__(text)
+    def __init__(self, text: str = "") -> None:
+        super().__init__(text or tr("this contact does not exist"))
 
 
 class StaleContact(PennCloudError):
     """The contact has changed since the user has read it."""
 
     def __init__(self) -> None:
-        super().__init__("this contact has been changed elsewhere in the meantime")
+        super().__init__(tr("this contact has been changed elsewhere in the meantime"))
 
 
 @frozen
@@ -127,7 +130,7 @@ class Contacts:
         source = contact.book.require(Edit)
         book, uid = await self._books.open(user, key), contact.card.text("UID")
         if await book.stored().names_of([uid]):
-            raise BadObject(f"“{book.title}” has this contact already")
+            raise BadObject(tr("“{title}” has this contact already", title=book.shown_title))
         name = f"{book.new_card().text('UID')}.vcf"
         moved = await self._save(
             Contact(book, name, "", contact.card, contact.fields), contact.fields, None
@@ -153,7 +156,9 @@ class Contacts:
             row = CONTACT_ROWS.open(self._common.table, user)
             deleted, data = await row.get(_UNDO) or (None, b"")
             if deleted is None or (deleted.book, deleted.name) != (key, name):
-                raise NoSuchContact("only the contact that was deleted last can be brought back")
+                raise NoSuchContact(
+                    tr("only the contact that was deleted last can be brought back")
+                )
             put = put_of(name, read_card(data), data)
             with suppress(StaleContact):
                 await book.require(Edit).replace(put, partial(_check_etag, ""), [_UNDO.delete()])
@@ -231,14 +236,21 @@ def _checked(new: Fields, old: Fields) -> Fields:
     typed = msgspec.structs.asdict(new).items()
     new = msgspec.structs.replace(new, **{key: _text(x) for key, x in typed if isinstance(x, str)})
     if max(map(len, (new.emails, new.phones, new.addresses, new.websites))) > MAX_ITEMS:
-        raise BadObject(f"a contact has at most {MAX_ITEMS} entries of one kind")
+        raise BadObject(tr("a contact has at most {limit} entries of one kind", limit=MAX_ITEMS))
     groups = {group_id(x): " ".join(x.split()) for x in new.groups if x.strip()}
     if len(groups) > max(MAX_GROUPS_OF_CONTACT, len(old.groups)):
-        raise BadObject(f"a contact is in at most {MAX_GROUPS_OF_CONTACT} groups")
+        raise BadObject(tr("a contact is in at most {limit} groups", limit=MAX_GROUPS_OF_CONTACT))
     if any(len(x) > MAX_LABEL_CHARS and x not in old.groups for x in groups.values()):
-        raise BadObject(f"the name of a group has at most {MAX_LABEL_CHARS} characters")
+        raise BadObject(
+            tr("the name of a group has at most {limit} characters", limit=MAX_LABEL_CHARS)
+        )
     if new.birthday and not iso_date(new.birthday):
-        raise BadObject(f"“{new.birthday[:40]}” is not a date such as 1980-03-22 or --03-22")
+        raise BadObject(
+            tr(
+                "“{birthday}” is not a date such as 1980-03-22 or --03-22",
+                birthday=new.birthday[:40],
+            )
+        )
     known = {each.value for each in old.emails}
     new = msgspec.structs.replace(
         new,
@@ -249,12 +261,18 @@ def _checked(new: Fields, old: Fields) -> Fields:
         birthday=iso_date(new.birthday),
         groups=tuple(groups.values()),
     )
-    is_composed = old.full_name in (old.composed_name, f"{old.first_name} {old.last_name}".strip())
+    is_composed = old.full_name in (
+        old.composed_name,
+        family_name_first(old),
+        f"{old.first_name} {old.last_name}".strip(),
+    )
     has_new_parts = new.composed_name not in ("", old.composed_name)
     if is_composed and has_new_parts and new.full_name == old.full_name:
         new = msgspec.structs.replace(new, full_name="")  # It follows its parts.
+    if not new.full_name and (name := ordered_name(new)) != new.composed_name:
+        new = msgspec.structs.replace(new, full_name=name)
     if not new.full_name and not new.composed_name:
-        raise BadObject("enter a name, an organization, a mail address or a phone number")
+        raise BadObject(tr("enter a name, an organization, a mail address or a phone number"))
     return new
 
 
@@ -269,10 +287,11 @@ def _items(items: Sequence[_Item]) -> tuple[_Item, ...]:
 
 def _email(item: Labelled) -> Labelled:
     """Accept what people paste, such as `Ada <ada@example.org>`."""
-    text = re.sub("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", item.value[:1000]).rstrip(",; ")
+    text = re.sub("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", item.value[:1000])
+    text = unicodedata.normalize("NFKC", text).rstrip(",;、 ")
     if text.endswith(">") and text.count("<") == 1:
         text = text[text.index("<") + 1 : -1].strip()
     text = re.sub(r"(?i)\Amailto:", "", text)
     if not _ADDRESS.fullmatch(text):
-        raise BadObject(f"“{item.value[:100]}” is not one mail address")
+        raise BadObject(tr("“{value}” is not one mail address", value=item.value[:100]))
     return Labelled(text, item.label)

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from datetime import date, timedelta
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.contacts.dates import iso_date, make_date
+from penncloud.services.contacts.regional import date_order, month_names
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.import_notes import ImportNotes
 
@@ -16,11 +19,12 @@ _NUMBERS: Final = re.compile(
     r"([0-9]{1,2})([./-]) ?([0-9]{1,2})(?:[./-] ?([0-9]{4}|[0-9]{2})?" + _TIME + ")?"
 )
 _YEAR_FIRST: Final = re.compile(
-    r"([0-9]{4})[./年-] ?([0-9]{1,2})[./月-] ?([0-9]{1,2})[.日]?" + _TIME
+    r"([0-9]{4})[./年-] ?([0-9]{1,2})[./月-] ?([0-9]{1,2})[.日号]?" + _TIME
 )
+_MONTH_AND_DAY: Final = re.compile(r"([0-9]{1,2})月 ?([0-9]{1,2})[日号]?")
 _DAY: Final = r"([0-9]{1,2})(?:st|nd|rd|th|er)?"
 _NAMED_MONTH: Final = re.compile(
-    rf"(?:[a-z]+, )?(?:{_DAY}[. /-]+(?:de )?([a-z]{{3,10}})\.?|([a-z]{{3,10}})[. ]+{_DAY})"
+    rf"(?:[a-z]+, )?(?:{_DAY}[. /-]+(?:de )?([^\W\d]{{3,12}})\.?|([^\W\d]{{3,12}})[. ]+{_DAY})"
     r"(?:[, /-]+(?:de )?([0-9]{4}|[0-9]{2}))?"
 )
 _MONTHS: Final = (
@@ -29,6 +33,8 @@ _MONTHS: Final = (
     *("august aout agosto", "september septembre septiembre", "october oktober octobre octubre"),
     *("november novembre noviembre", "december dezember decembre diciembre"),
 )
+_DAY_FIRST: Final = tr("dates such as 3/4/1980 were read as 3 April")
+_MONTH_FIRST: Final = tr("dates such as 3/4/1980 were read as 4 March")
 _SPREADSHEET_EPOCH: Final = date(1899, 12, 30)
 # At these ages, a year with two digits cannot mean another century.
 _CLEAR_AGES: Final = range(10, 90)
@@ -40,38 +46,52 @@ class Birthdays:
     def __init__(self, present_year: int, notes: ImportNotes, *, prefers_day_first: bool) -> None:
         self._present_year = present_year
         self._notes = notes
-        self._prefers_day_first = prefers_day_first
+        order = date_order()
+        self._is_year_first = order.startswith("y")
+        self._prefers_day_first = "dm" in order or (prefers_day_first and not self._is_year_first)
+        self._local_months = {
+            fold(name).rstrip("."): month for month in range(1, 13) for name in month_names(month)
+        }
         self._orders: set[bool] = set()
 
     def learn(self, text: str) -> None:
-        found = _NUMBERS.fullmatch(text)
+        found = _NUMBERS.fullmatch(_narrow(text))
         if found and (found[2] == "." or max(int(found[1]), int(found[3])) > 12):
             self._orders.add(int(found[3]) <= 12)
 
     def read(self, line: int, text: str) -> str:
         """Return the date as `make_date` does, or ""."""
-        born = self._date(line, text)
+        born = self._date(line, _narrow(text))
         if born[:4].isdigit() and int(born[:4]) >= self._present_year:
             self._notes.add(
-                line, "the year of birth is this one or later; a spreadsheet may have added it"
+                line, tr("the year of birth is this one or later; a spreadsheet may have added it")
             )
         return born
 
     def _date(self, line: int, text: str) -> str:
         if found := _YEAR_FIRST.fullmatch(text):
             return make_date(int(found[1]), int(found[2]), int(found[3]))
+        if found := _MONTH_AND_DAY.fullmatch(text):
+            return make_date(0, int(found[1]), int(found[2]))
         if re.fullmatch(r"[1-5][0-9]{4}(?:[.,]0+)?", text):
             self._notes.add(
-                line, "the birthday is a number, and was read as Excel's days since 1900"
+                line, tr("the birthday is a number, and was read as Excel's days since 1900")
             )
             return (_SPREADSHEET_EPOCH + timedelta(int(text[:5]))).isoformat()
         if found := _NAMED_MONTH.fullmatch(fold(text[:100])):
             name = found[2] or found[3]
             months = [i for i, names in enumerate(_MONTHS, 1) if f" {name}" in f" {names}"]
-            month = months[0] if len(months) == 1 else 0
+            month = self._local_months.get(name) or (months[0] if len(months) == 1 else 0)
             return make_date(self._year(line, found[5]), month, int(found[1] or found[4]))
         if not (found := _NUMBERS.fullmatch(text)):
             return iso_date(text)
+        if (
+            self._is_year_first
+            and len(found[4] or "") == 2
+            and make_date(0, int(found[3]), int(found[4]))
+        ):
+            self._notes.add(line, tr("dates such as 05/03/04 were read as year, month and day"))
+            return make_date(self._year(line, found[1]), int(found[3]), int(found[4]))
         day, month = int(found[1]), int(found[3])
         if month > 12 or (day <= 12 and day != month and not self._is_day_first(line)):
             day, month = month, day
@@ -80,8 +100,7 @@ class Birthdays:
     def _is_day_first(self, line: int) -> bool:
         if len(self._orders) == 1:
             return True in self._orders
-        example = "3 April" if self._prefers_day_first else "4 March"
-        self._notes.add(line, f"dates such as 3/4/1980 were read as {example}")
+        self._notes.add(line, _DAY_FIRST if self._prefers_day_first else _MONTH_FIRST)
         return self._prefers_day_first
 
     def _year(self, line: int, digits: str | None) -> int:
@@ -91,6 +110,14 @@ class Birthdays:
         year = self._present_year - age
         if age not in _CLEAR_AGES:
             self._notes.add(
-                line, f"the year of birth has two digits, and was read as {year // 100}xx"
+                line,
+                tr(
+                    "the year of birth has two digits, and was read as {century}xx",
+                    century=year // 100,
+                ),
             )
         return year
+
+
+def _narrow(text: str) -> str:
+    return unicodedata.normalize("NFKC", text[:100])

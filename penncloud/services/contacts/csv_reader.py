@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import zip_longest
 from typing import Any, Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.contacts.csv_columns import IGNORED, CsvColumn, columns_of
 from penncloud.services.contacts.csv_dates import NO_DATE, Birthdays
 from penncloud.services.contacts.fields import LABELS, Fields, Labelled, PostalAddress
@@ -26,12 +27,19 @@ _DEFAULT: Final = re.compile(
     r"(?i)normale?|false|falsch|faux|falso|aus|unspecified|keine angabe|non spécifié|sin especificar|smtp|ex"
 )
 _MAIL: Final = re.compile(r"[^\s@<>,;:\"']++@[^\s@<>,;\"']++")
-_DAMAGED_PHONES: Final = {
-    _MAIL: "a mail address; the values of the row may be shifted",
-    re.compile(r"[1-9][0-9]{7,14}"): "only digits; a spreadsheet may have dropped a leading 0 or +",
-    re.compile(
-        r"-[0-9]+|[0-9]+[.,]00?|[0-9]{1,3}(?:,[0-9]{3}){2,}|0[.,][0-9]{6,}"
-    ): "a value that a spreadsheet has calculated or formatted as a number",
+_DAMAGED_PHONES: Final[dict[re.Pattern[str], Callable[[str], str]]] = {
+    _MAIL: lambda name: tr(
+        "{column} has a mail address; the values of the row may be shifted", column=name
+    ),
+    re.compile(r"[1-9][0-9]{7,14}"): lambda name: tr(
+        "{column} has only digits; a spreadsheet may have dropped a leading 0 or +", column=name
+    ),
+    re.compile(r"-[0-9]+|[0-9]+[.,]00?|[0-9]{1,3}(?:,[0-9]{3}){2,}|0[.,][0-9]{6,}"): lambda name: (
+        tr(
+            "{column} has a value that a spreadsheet has calculated or formatted as a number",
+            column=name,
+        )
+    ),
 }
 
 
@@ -45,7 +53,7 @@ def read_table(text: str, year: int, notes: ImportNotes) -> Iterator[tuple[int, 
     `year` is the present one. Raises NoHeadings.
     """
     if (table := find_table(text, _rate_headings)) is None:
-        raise NoHeadings("the first row has no heading such as “First Name” or “E-mail”")
+        raise NoHeadings(tr("the first row has no heading such as “First Name” or “E-mail”"))
     columns = columns_of(table.headings)
     born = next((i for i, x in enumerate(columns) if x and x.field == "birthday"), None)
     is_english = born is not None and table.headings[born].lower() == "birthday"
@@ -64,7 +72,7 @@ def read_table(text: str, year: int, notes: ImportNotes) -> Iterator[tuple[int, 
         if typed and not NO_DATE.fullmatch(typed):
             values["birthday"] = birthdays.read(record.line, typed)
             if not values["birthday"]:
-                notes.add(record.line, "the birthday is not a date, and was put into the note")
+                notes.add(record.line, tr("the birthday is not a date, and was put into the note"))
                 remarks.append(f"Birthday: {typed}")
         # Next to "Surname", the column "Name" can also have the whole name.
         if "last_name" in values and "first_name" in values:
@@ -72,9 +80,9 @@ def read_table(text: str, year: int, notes: ImportNotes) -> Iterator[tuple[int, 
         values["note"] = "\n".join(filter(None, [values.get("note"), *remarks]))
         fields = Fields(**values)
         if fields == Fields():
-            notes.add(record.line, "skipped, because there is nothing to import")
+            notes.add(record.line, tr("skipped, because there is nothing to import"))
         elif not fields.full_name and not fields.composed_name:
-            notes.add(record.line, "the contact has no name, mail address or number")
+            notes.add(record.line, tr("the contact has no name, mail address or number"))
         yield record.line, None if fields == Fields() else fields
 
 
@@ -97,16 +105,26 @@ def _check_cells(
         if column.field in (*_NAMES, "phones", "groups") or column.part in ("city", "postal_code"):
             table.check_words(record, index, notes)
         if column.field == IGNORED and not _DEFAULT.fullmatch(cell) and "@" not in cell:
-            notes.add(record.line, f"{name} was left out")
+            notes.add(record.line, tr("{column} was left out", column=name))
         elif column.field == "phones":
             for pattern, damage in _DAMAGED_PHONES.items():
                 if pattern.fullmatch(cell):
-                    notes.add(record.line, f"{name} has {damage}")
+                    notes.add(record.line, damage(name))
         elif column.part == "postal_code" and re.fullmatch("[1-9][0-9]{2,3}", cell):
-            notes.add(record.line, f"{name} is short; a spreadsheet may have dropped a leading 0")
+            notes.add(
+                record.line,
+                tr("{column} is short; a spreadsheet may have dropped a leading 0", column=name),
+            )
         is_list = column.part or column.field == "groups"
         if is_list and sum(map(cell.count, (":::", ";", ","))) >= _MAX_VALUES:
-            notes.add(record.line, f"only the first {_MAX_VALUES} values of {name} were read")
+            notes.add(
+                record.line,
+                tr(
+                    "only the first {limit} values of {column} were read",
+                    limit=_MAX_VALUES,
+                    column=name,
+                ),
+            )
 
 
 def _values(
@@ -122,7 +140,10 @@ def _values(
         column, name = named, table.column_name(index)
         if not column and _MAIL.fullmatch(cell):
             column = CsvColumn("emails", "value", str(index))
-            notes.add(record.line, f"the column {name} was read as the contact's mail address")
+            notes.add(
+                record.line,
+                tr("the column {column} was read as the contact's mail address", column=name),
+            )
         if column and (column.field, column.part) == ("emails", "value"):
             if cell.lower().startswith("/o="):
                 # For a user of Exchange, Outlook has the address two columns on, as "Name (address)".
@@ -131,7 +152,10 @@ def _values(
                 )
                 cell = shown[-1].rstrip(")") if shown else cell
             if "@" not in cell:
-                notes.add(record.line, f"{name} is not a mail address, and was put into the note")
+                notes.add(
+                    record.line,
+                    tr("{column} is not a mail address, and was put into the note", column=name),
+                )
                 remarks.append(f"{heading}: {cell}")
                 continue
         if column and column.part:
@@ -141,7 +165,7 @@ def _values(
         elif column and column.field not in values:
             values[column.field] = cell
         elif not NO_DATE.fullmatch(cell):
-            notes.add(0, f"the column {name} was put into the notes")
+            notes.add(0, tr("the column {column} was put into the notes", column=name))
             remarks.append(f"{heading}: {cell}" if heading else cell)
     for (field, _), slot in slots.items():
         values[field] = (*values.get(field, ()), *_items(field, slot))
@@ -149,7 +173,7 @@ def _values(
         is_google = ":::" in text or text.startswith("* ") or _GOOGLE_GROUPS.intersection(headings)
         separator = ":::" if is_google else ";" if ";" in text else ","
         if separator != "," and "," in text:
-            notes.add(record.line, "a comma was read as part of the name of a group")
+            notes.add(record.line, tr("a comma was read as part of the name of a group"))
         values["groups"] = _groups(text.split(separator)[:_MAX_VALUES])
     return values, remarks
 

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import TEXT
 from penncloud.services.base.rights import Edit, Read
@@ -100,7 +101,9 @@ async def rename_group(book: AddressBook[Edit], group: str, title: str) -> None:
     """Rename a group, or with an empty title delete it. Its contacts stay. Raises BadObject."""
     title = " ".join(title.split())
     if len(title) > MAX_LABEL_CHARS:
-        raise BadObject(f"the name of a group has at most {MAX_LABEL_CHARS} characters")
+        raise BadObject(
+            tr("the name of a group has at most {limit} characters", limit=MAX_LABEL_CHARS)
+        )
     for name in await _cards_of(book, group):
         await _rename_card(book, name, title)
     prefix, last = group_prefix(group), ""

@@ -16,6 +16,7 @@ import msgspec
 from attrs import evolve
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, translate
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
@@ -26,6 +27,7 @@ from penncloud.services.contacts.csv_reader import NoHeadings, read_table
 from penncloud.services.contacts.fields import fields_of, with_fields
 from penncloud.services.contacts.index import put_of
 from penncloud.services.contacts.large_cards import is_large, read_fitting
+from penncloud.services.contacts.regional import with_east_asian_order
 from penncloud.services.contacts.vcard import Card, Line, read_card, split_cards
 from penncloud.services.formats.charsets import guess_codec
 from penncloud.services.formats.csv_tables import NotATable, decode_table
@@ -57,7 +59,7 @@ class ImportReport(msgspec.Struct):
 
     def note(self, problem: str) -> None:
         if len(self.problems) < MAX_PROBLEMS:
-            self.problems.append(problem)
+            self.problems.append(translate(problem))
 
 
 async def import_contacts(
@@ -98,7 +100,7 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
                 found[line] = error
             except (RenderingFailed, QueueFull):
                 found[line] = BadObject(
-                    "its photo cannot be reduced at the moment; import it again"
+                    tr("its photo cannot be reduced at the moment; import it again")
                 )
     return found
 
@@ -146,7 +148,9 @@ def read_file(
     Raises BadImport.
     """
     if len(data) > MAX_IMPORT_BYTES:
-        raise BadImport(f"a file can have up to {MAX_IMPORT_BYTES // 10**6} MB; divide it")
+        raise BadImport(
+            tr("a file can have up to {limit} MB; divide it", limit=MAX_IMPORT_BYTES // 10**6)
+        )
     seen: dict[str, str] = {}
     notes, uids = ImportNotes(), set[str]()
     for line, read, own in _cards(data, report, notes, year, large or {}):
@@ -154,10 +158,12 @@ def read_file(
             yield None
             continue
         card = _completed(read, seen)
+        if not own or not read.text("FN"):
+            card = with_east_asian_order(card)  # It has its UID, so all readers get the same.
         if read.text("UID") not in ("", card.text("UID")):
-            notes.add(line, "a contact with the UID of another gets one of its own")
+            notes.add(line, tr("a contact with the UID of another gets one of its own"))
         if card.text("UID") in uids:
-            notes.add(line, "the same contact as earlier in the file, which is imported once")
+            notes.add(line, tr("the same contact as earlier in the file, which is imported once"))
         uids.add(card.text("UID"))
         name = f"{uuid.uuid5(uuid.NAMESPACE_URL, card.text('UID'))}.vcf"
         put = put_of(name, card, own + b"\r\n" if card.is_clean else card.encode())
@@ -167,7 +173,7 @@ def read_file(
             _fail(report, line, fields_of(card).label, error)
         else:
             yield put
-    report.problems += notes.sentences()
+    report.problems += map(translate, notes.sentences())
 
 
 def _completed(card: Card, seen: dict[str, str]) -> Card:
@@ -192,7 +198,9 @@ def _cards(
     ):
         return _vcards(text, codec, report, notes, large)
     if len(data) > MAX_TABLE_BYTES:
-        raise BadImport(f"a CSV file can have up to {MAX_TABLE_BYTES // 10**6} MB; divide it")
+        raise BadImport(
+            tr("a CSV file can have up to {limit} MB; divide it", limit=MAX_TABLE_BYTES // 10**6)
+        )
     return _rows(data, report, notes, year)
 
 
@@ -212,7 +220,7 @@ def _cards_and_gaps(data: bytes, notes: ImportNotes) -> Iterator[tuple[int, byte
     def note_gap(stop: int) -> None:
         if word := _WORD.search(data, end, stop):
             line = end_line + data.count(newline, end, word.start())
-            notes.add(line, "text outside of the cards is left out")
+            notes.add(line, tr("text outside of the cards is left out"))
 
     for line, own in split_cards(data):
         note_gap(start := data.index(own, end))
@@ -231,7 +239,7 @@ def _vcards(
             for offset, repair in card.repairs:
                 notes.add(line + offset, repair)
             if not card.first("FN", "N", "ORG", "EMAIL", "TEL"):
-                notes.add(line, "a card has no name, mail address or phone number")
+                notes.add(line, tr("a card has no name, mail address or phone number"))
             yield line, card, own
         except BadObject as error:
             name = re.search(rb"[\r\n]FN:([^\r\n]{1,100})", own[:10_000])
@@ -243,7 +251,7 @@ def _rows(
     data: bytes, report: ImportReport, notes: ImportNotes, year: int
 ) -> Iterator[tuple[int, Card | None, bytes]]:
     if data.startswith(b"PK\x03\x04"):
-        raise BadImport("this is an archive or a workbook; unpack it, or save it as CSV")
+        raise BadImport(tr("this is an archive or a workbook; unpack it, or save it as CSV"))
     try:
         for line, fields in read_table(decode_table(data, notes), year, notes):
             card = None
@@ -254,9 +262,20 @@ def _rows(
                     _fail(report, line, fields.label, error)
             yield line, card, b""
     except (NotATable, NoHeadings) as error:
-        raise BadImport(f"{error}; choose a vCard file (.vcf) or a CSV file of contacts") from error
+        raise BadImport(
+            tr("{error}; choose a vCard file (.vcf) or a CSV file of contacts", error=error)
+        ) from error
 
 
 def _fail(report: ImportReport, line: int, label: str, error: BadObject) -> None:
     report.failed += 1
-    report.note(f"Line {line}{f' ({label[:100]})' if label else ''} is not imported: {error}.")
+    report.note(
+        tr(
+            "Line {line} ({name}) is not imported: {reason}.",
+            line=line,
+            name=label[:100],
+            reason=error,
+        )
+        if label
+        else tr("Line {line} is not imported: {reason}.", line=line, reason=error)
+    )

@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, ObjectTooLarge
 from penncloud.services.contacts.fields import with_photo
 from penncloud.services.contacts.vcard import MAX_LINES, Card, read_card
@@ -36,7 +37,13 @@ async def read_fitting(renderer: Renderer, user: str, data: bytes, codec: str = 
     Raises BadObject, and RenderingFailed or QueueFull if it has to be tried again.
     """
     if len(data) > MAX_SENT_BYTES:
-        raise ObjectTooLarge(f"it has {len(data):,} bytes, and the limit is {MAX_SENT_BYTES:,}")
+        raise ObjectTooLarge(
+            tr(
+                "it has {size} bytes, and the limit is {limit}",
+                size=Number(len(data), has_commas=True),
+                limit=Number(MAX_SENT_BYTES, has_commas=True),
+            )
+        )
     if len(data) <= MAX_OBJECT_BYTES:
         card = read_card(data, codec)
         keeps_bytes = card.is_clean and card.text("UID")
@@ -55,9 +62,11 @@ async def read_fitting(renderer: Renderer, user: str, data: bytes, codec: str = 
         is_photo = name == "PHOTO" and line == min(x[0] for x in files if x[1] == name)
         if is_photo and (photo := await _reduced(renderer, user, text)):
             card = card.with_lines([*with_photo(card, photo).lines, *card.all("PHOTO")])
-            repairs.append((line, "a large photo is reduced to a square of 512 pixels"))
+            repairs.append((line, tr("a large photo is reduced to a square of 512 pixels")))
         else:
-            repairs.append((line, f"a large {name} that cannot be reduced is left out"))
+            repairs.append(
+                (line, tr("a large {property} that cannot be reduced is left out", property=name))
+            )
     return evolve(card, is_clean=False, repairs=repairs)
 
 

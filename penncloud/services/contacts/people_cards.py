@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import ReadOnlyRow
 from penncloud.services.collections.collections import (
     Changes,
@@ -89,7 +90,7 @@ class PeopleCards:
     async def changes(self, collection: Collection, token: str, limit: int) -> Changes:
         found = re.fullmatch(rf"{collection.epoch}-([0-9]{{1,19}})", token)
         if token and (found is None or int(found[1]) > collection.sequence):
-            raise UnknownToken("the sync token is unknown or too old")
+            raise UnknownToken(tr("the sync token is unknown or too old"))
         if token == collection.token:
             return Changes((), token, more=False)
         last = int(found[1]) if found else 0

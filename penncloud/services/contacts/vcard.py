@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import field, frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.platform.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject, check_size
 from penncloud.services.formats.charsets import guess_codec
@@ -189,15 +190,20 @@ def read_card(data: bytes, codec: str = "") -> Card:
     cards = split_cards(data)
     _, own = next(cards, (0, b""))
     if not own or next(cards, None):
-        raise BadCard("this is more than one vCard" if own else "this is not a vCard")
+        raise BadCard(tr("this is more than one vCard") if own else tr("this is not a vCard"))
     physical = _NEWLINE.split(own, _MAX_FOLDED_LINES)
     if len(physical) > _MAX_FOLDED_LINES:
-        raise BadCard(f"a card can have at most {_MAX_FOLDED_LINES:,} lines")
+        raise BadCard(
+            tr(
+                "a card can have at most {limit} lines",
+                limit=Number(_MAX_FOLDED_LINES, has_commas=True),
+            )
+        )
     plain = list(unindented(physical))
     physical = [text for text, _ in plain]
     repairs = [(index, INDENTED) for index, (_, was_indented) in enumerate(plain) if was_indented]
     if not re.fullmatch(rb"[ \t]*END:[ \t]?VCARD", physical[-1], re.IGNORECASE):
-        raise BadCard("the card is cut off: END:VCARD is missing")
+        raise BadCard(tr("the card is cut off: END:VCARD is missing"))
     is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None
     is_clean = not is_old and not repairs and own == data.strip() and _is_text(data)
     if not codec and not _is_text(own):
@@ -206,7 +212,12 @@ def read_card(data: bytes, codec: str = "") -> Card:
     for index, head, value, is_repaired in _unfolded(physical[:-1], repairs):
         parameters += head[3].count(b";") + head[3].count(b",")
         if len(lines) == MAX_LINES or parameters > _MAX_PARAMETERS:
-            raise BadCard(f"a card can have at most {MAX_LINES:,} properties")
+            raise BadCard(
+                tr(
+                    "a card can have at most {limit} properties",
+                    limit=Number(MAX_LINES, has_commas=True),
+                )
+            )
         line, is_decoded = _line(head, value, codec or "utf-8", is_old=is_old)
         is_clean = is_clean and not is_repaired and not is_decoded
         if not is_clean:
@@ -264,7 +275,7 @@ def _unfolded(
             elif following.startswith((b" ", b"\t")):
                 if len(pieces[-1]) < FOLDED_BYTES and _INDENTED_PROPERTY.match(following):
                     repairs.append(
-                        (index, "a line that begins with a space continues the one before it")
+                        (index, tr("a line that begins with a space continues the one before it"))
                     )
                 pieces.append(following[1:])
             elif not following:
@@ -283,7 +294,9 @@ def _unfolded(
         if head := _HEAD.match(whole, 0, _MAX_HEAD_BYTES):
             yield first, head, whole[head.end() :], is_repaired
         elif whole:
-            raise BadCard(f"“{whole[:40].decode('ascii', 'replace')}” is not a property")
+            raise BadCard(
+                tr("“{text}” is not a property", text=whole[:40].decode("ascii", "replace"))
+            )
 
 
 def _starts_card(physical: Sequence[bytes], index: int) -> bool:

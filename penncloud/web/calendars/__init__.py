@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.web.calendars import _attendees, _links, _results, _rooms_api, _views
 from penncloud.web.calendars._api import api
+from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
 from penncloud.web.calendars._listing import EventLists, calendar_path, color_of
 from penncloud.web.calendars._live import CalendarsTopic
 from penncloud.web.calendars._preferences import PreferencePages
 from penncloud.web.calendars._public import mount_public
-from penncloud.web.calendars._repetition import date_text
 from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
@@ -27,8 +28,9 @@ __all__ = ["EventLists", "mount"]
 
 def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
-    context.navigation.add("Calendar", "/calendar", icon="calendar")
+    context.navigation.add(tr("Calendar"), "/calendar", icon="calendar")
     context.events.add("calendars", CalendarsTopic(context.cloud))
+    context.templates.globals["days_of_week"] = days_of_week
     context.templates.filters.update(
         calendar_color=color_of,
         calendar_path=calendar_path,

@@ -9,6 +9,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import Listed, message_of, reader_locale, tr, trc, trn
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.busy import Busy
 from penncloud.services.calendars.ical.components import Component
@@ -18,12 +19,14 @@ from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling.participants import address_of, participants
 from penncloud.services.calendars.scheduling.suggestions import OFF, SEARCHED_DAYS, free_starts
+from penncloud.services.calendars.titles import BUSY
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 from penncloud.services.formats.addresses import NamedAddress, comparable
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.message.typed_addresses import as_typed
 from penncloud.services.mail.sending.sending import InvalidMessage
+from penncloud.web.calendars._dates import date_text
 from penncloud.web.calendars._listing import local
 from penncloud.web.calendars._typed import Typed, When
 from penncloud.web.core.application import Application
@@ -34,12 +37,13 @@ from penncloud.web.mail import ATTENDEES, read_recipients
 
 MAX_FREE_TIMES: Final = 20
 _MAX_DAYS: Final = 31
+_STATES: Final = {"off": tr("Unknown"), "bad": BUSY, "good": trc("has time", "Free")}
 # The text and the class of `.state` for each answer.
 _ANSWERS: Final = {
-    "ACCEPTED": ("Yes", "good"),
-    "TENTATIVE": ("Maybe", "warn"),
-    "DECLINED": ("No", "bad"),
-    "DELEGATED": ("Sends somebody else", "off"),
+    "ACCEPTED": (tr("Yes"), "good"),
+    "TENTATIVE": (tr("Maybe"), "warn"),
+    "DECLINED": (tr("No"), "bad"),
+    "DELEGATED": (tr("Sends somebody else"), "off"),
 }
 
 
@@ -56,9 +60,9 @@ async def guests_of(context: WebContext, event: Component) -> list[Guest]:
     """Return the organizer and the attendees. Users have their present names."""
     organizer, invited = event.get("ORGANIZER"), participants(event)
     host = address_of(organizer)
-    lines = [(host, organizer.parameter("CN"), "Organizer", "good", "")] if organizer else []
+    lines = [(host, organizer.parameter("CN"), tr("Organizer"), "good", "")] if organizer else []
     lines += [
-        (x.address, x.name, *_ANSWERS.get(x.answer, ("No answer yet", "off")), x.problem)
+        (x.address, x.name, *_ANSWERS.get(x.answer, (tr("No answer yet"), "off")), x.problem)
         for x in invited
         if x.address != host
     ]
@@ -70,10 +74,10 @@ async def guests_of(context: WebContext, event: Component) -> list[Guest]:
     ]
 
 
-async def refusal_text(view: CalendarView[BusyTimes], item: Item) -> str:
-    """Return the end of a sentence that names the rooms that have declined an event, or ""."""
+async def with_refusals(result: str, view: CalendarView[BusyTimes], item: Item) -> str:
+    """Add the rooms that have declined an event to a result such as "Event saved"."""
     if not any(each.get("ATTENDEE") for each in item.content.components):
-        return ""
+        return result
     # Rooms answer after the event is stored.
     names = {
         each.name or each.address
@@ -82,8 +86,15 @@ async def refusal_text(view: CalendarView[BusyTimes], item: Item) -> str:
         for each in participants(event)
         if each.is_room and each.answer == "DECLINED"
     }
-    verb = "is" if len(names) == 1 else "are"
-    return f", but {' and '.join(sorted(names))} {verb} not free" if names else ""
+    if not names:
+        return result
+    return trn(
+        "{event_saved}, but {rooms} is not free",
+        "{event_saved}, but {rooms} are not free",
+        len(names),
+        event_saved=result,
+        rooms=Listed.of(sorted(names)),
+    )
 
 
 async def rooms_by_address(context: WebContext) -> dict[str, str]:
@@ -113,7 +124,7 @@ async def read_addresses(context: WebContext, text: str) -> dict[str, NamedAddre
     try:
         recipients = await read_recipients(context, [text], (), (), limits=ATTENDEES)
     except InvalidMessage as error:
-        raise BadEvent(str(error)) from None
+        raise BadEvent(message_of(error)) from None
     return {comparable(each.address): each for each in recipients.to}
 
 
@@ -148,6 +159,8 @@ class _Bar:
         """Return the left edge and the width of a time in percent."""
         first_s, length_s = self.start.timestamp(), self.end.timestamp() - self.start.timestamp()
         left, right = (min(max((x - first_s) / length_s, 0), 1) * 100 for x in (start_s, end_s))
+        if reader_locale.get().direction == "rtl":
+            left, right = 100 - right, 100 - left
         return round(left, 2), round(max(right - left, 0.3), 2)
 
     def marks(self) -> list[tuple[float, str]]:
@@ -155,7 +168,10 @@ class _Bar:
         step = timedelta(days // 5 + 1) if days > 1 else timedelta(hours=3)
         moments = [self.start + step * n for n in range(1, -((self.start - self.end) // step))]
         return [
-            (self.part(x.timestamp(), 0)[0], f"{x:%a} {x.day}" if days > 1 else str(x.hour))
+            (
+                self.part(x.timestamp(), x.timestamp())[0],
+                date_text(x, "Ed") if days > 1 else str(x.hour),
+            )
             for x in moments
         ]
 
@@ -174,15 +190,18 @@ class _Suggestions:
 
 def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[float]) -> object:
     is_busy = any(x.start_s < span[1] and x.end_s > span[0] for x in busy or ())
-    times = ", ".join(
-        " to ".join(f"{datetime.fromtimestamp(x, bar.start.tzinfo):%a %H:%M}" for x in each[:2])
+    spans = (
+        [date_text(datetime.fromtimestamp(x, bar.start.tzinfo), "Ejm") for x in each[:2]]
         for each in (busy or ())[:10]
     )
-    state = "Unknown" if busy is None else "Busy" if is_busy else "Free"
+    times = Listed.of((tr("{start} to {end}", start=x, end=y) for x, y in spans), ", ")
+    tone = "off" if busy is None else "bad" if is_busy else "good"
+    state = _STATES[tone]
     return {
         "label": label,
         "state": state,
-        "text": f"Busy: {times}" if times else state,
+        "tone": tone,
+        "text": tr("Busy: {times}", times=times) if times else state,
         "busy": [bar.part(each.start_s, each.end_s) for each in (busy or ())[:200]],
     }
 
@@ -215,7 +234,7 @@ def mount(app: Application, context: WebContext) -> None:
         except BadEvent:
             return b""
         rooms = await rooms_by_address(context) if form.all("rooms") else {}
-        labels = {f"{login.name}@{context.cluster.domain}": "You"}
+        labels = {f"{login.name}@{context.cluster.domain}": tr("You")}
         labels |= {x: rooms[x] for x in form.all("rooms") if x in rooms}
         named = await _with_members(context, login.name, invited)
         labels |= {key: label for key, label in named.items() if key not in labels}

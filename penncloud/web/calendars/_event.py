@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.editing import Scope
 from penncloud.services.calendars.event_notes import can_add_notes
@@ -21,11 +22,13 @@ from penncloud.services.calendars.reader_reminders import offered_choice
 from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.scheduling.proposals import open_proposals
 from penncloud.services.calendars.scheduling.reception import Copy
+from penncloud.services.calendars.scheduling.texts import NO_TITLE
+from penncloud.services.calendars.titles import event_title
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
 from penncloud.services.cooperation import CannotCreateDocument
-from penncloud.web.calendars._attendees import guests_of, refusal_text
-from penncloud.web.calendars._listing import NO_TITLE, event_path, lasting_path, listed_of, local
+from penncloud.web.calendars._attendees import guests_of, with_refusals
+from penncloud.web.calendars._listing import event_path, lasting_path, listed_of, local
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
@@ -68,7 +71,7 @@ async def open_event(context: WebContext, request: WebRequest, key: str, name: s
     item, at = await view.get(name), request.query.text("at", "")
     occurrence = item.content.find(at if item.content.series.repeats else "")
     if occurrence is None and at:
-        raise NoSuchObject("the series no longer has an event at this time")
+        raise NoSuchObject(tr("the series no longer has an event at this time"))
     if occurrence is not None and not occurrence.key and item.content.series.repeats:
         occurrence = item.content.series.find(occurrence.start) or occurrence
     event = occurrence.component if occurrence else item.content.main
@@ -82,7 +85,7 @@ def read_scope(request: WebRequest) -> Scope:
     for scope in scopes:
         if request.form().text("scope", "all") == scope:
             return scope
-    raise WebError(400, "Choose this event, the following ones or all.")
+    raise WebError(400, tr("Choose this event, the following ones or all."))
 
 
 def _elsewhere(start: Time, zone: tzinfo) -> datetime | None:
@@ -117,7 +120,7 @@ class EventPages(Pages):
         return self._context.page(
             request,
             "calendars/event.html",
-            title=event.text("SUMMARY").strip() or NO_TITLE,
+            title=event_title(view, item, event) or NO_TITLE,
             back=day_path(opened.day(zone)),
             view=view,
             item=item,
@@ -147,7 +150,7 @@ class EventPages(Pages):
         opened, form = await open_event(self._context, request, key, name), request.form()
         view, old, zone = opened.view, opened.occurrence, time_zone(request)
         if old is None:
-            raise BadEvent("a task without dates cannot be moved")
+            raise BadEvent(tr("a task without dates cannot be moved"))
         (first, start_time), (last, end_time) = (
             form.text(x).partition("T")[::2] for x in ("start", "end")
         )
@@ -163,7 +166,7 @@ class EventPages(Pages):
             etag=form.text("etag"),
         )
         steps = await steps_back(view, opened.item, item)
-        message = "Event moved" + await refusal_text(view, item)
+        message = await with_refusals(tr("Event moved"), view, item)
         return done(request, message, local(start, zone).date(), steps, item.etag)
 
     async def answer(self, request: WebRequest, key: str, name: str) -> bytes:
@@ -171,15 +174,15 @@ class EventPages(Pages):
         answers: tuple[Answer, ...] = get_args(Answer)
         answer = next((x for x in answers if x == request.form().text("answer")), None)
         if answer is None:
-            raise WebError(400, "Answer with Yes, Maybe or No.")
+            raise WebError(400, tr("Answer with Yes, Maybe or No."))
         at = opened.key if read_scope(request) == "this" else ""
         await self._cloud.scheduling.answer(opened.view, name, answer, at)
-        return done(request, "Answer sent", opened.day(time_zone(request)))
+        return done(request, tr("Answer sent"), opened.day(time_zone(request)))
 
     async def proposal(self, request: WebRequest, key: str, name: str) -> bytes:
         opened, form = await open_event(self._context, request, key, name), request.form()
         if (decision := form.text("decision")) not in ("accept", "decline"):
-            raise WebError(400, "Accept or decline the proposed time.")
+            raise WebError(400, tr("Accept or decline the proposed time."))
         view, day = opened.view, opened.day(time_zone(request))
         await self._cloud.scheduling.proposals.decide(
             Copy(view.require(Edit), opened.item),
@@ -187,16 +190,16 @@ class EventPages(Pages):
             accepts=decision == "accept",
         )
         if decision == "decline":
-            return done(request, "Proposal declined", day)
+            return done(request, tr("Proposal declined"), day)
         item = await view.get(name)
         steps = await steps_back(view, opened.item, item)
-        return done(request, "Event moved" + await refusal_text(view, item), day, steps)
+        return done(request, await with_refusals(tr("Event moved"), view, item), day, steps)
 
     async def reminders(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
         readers = self._cloud.feature(CalendarsFeature).reminders.of_readers
         await readers.choose(opened.view, opened.item, chosen_minutes(request.form()))
-        return done(request, "Reminders saved", opened.day(time_zone(request)))
+        return done(request, tr("Reminders saved"), opened.day(time_zone(request)))
 
     async def notes(self, request: WebRequest, key: str, name: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
@@ -221,7 +224,7 @@ class EventPages(Pages):
             steps = []
         is_task = opened.item.content.kind == "VTODO"
         message, back = (
-            ("Task deleted", TASKS_PATH) if is_task else ("Event deleted", day_path(day))
+            (tr("Task deleted"), TASKS_PATH) if is_task else (tr("Event deleted"), day_path(day))
         )
         if request.wants_page and steps:
             return self._context.page(

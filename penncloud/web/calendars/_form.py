@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import Listed, tr, translate, trc
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
@@ -22,10 +23,10 @@ from penncloud.services.identity.profiles import city_zones
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.calendars._attendees import (
     read_addresses,
-    refusal_text,
     rooms_by_address,
     typed_attendees,
     with_attendees,
+    with_refusals,
 )
 from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
@@ -52,10 +53,19 @@ _REFUSALS: Final = (
 # The fields that the address of the form can fill in.
 _PREFILLED: Final = ("title", "description", "attendees")
 _NAMES: Final = {
-    "when": "time",
-    "is_private": "privacy",
-    "is_free": "free time",
-    "meeting": "meeting room",
+    "calendar": trc("somebody else changed …", "the calendar"),
+    "title": trc("somebody else changed …", "the title"),
+    "repetition": trc("somebody else changed …", "the repetition"),
+    "place": trc("somebody else changed …", "the place"),
+    "description": trc("somebody else changed …", "the description"),
+    "attendees": trc("somebody else changed …", "the attendees"),
+    "rooms": trc("somebody else changed …", "the rooms"),
+    "reminders": trc("somebody else changed …", "the reminders"),
+    "attachments": trc("somebody else changed …", "the attachments"),
+    "when": trc("somebody else changed …", "the time"),
+    "is_private": trc("somebody else changed …", "the privacy"),
+    "is_free": trc("somebody else changed …", "the free time"),
+    "meeting": trc("somebody else changed …", "the meeting room"),
 }
 
 
@@ -90,10 +100,16 @@ def _conflict_text(names: list[str], present: Typed) -> str:
         value = getattr(present, name)
         text = value.text if isinstance(value, When) else value
         is_text = isinstance(text, str) and name != "calendar"
-        described.append(_NAMES.get(name, name) + (f" (now “{text[:500]}”)" if is_text else ""))
-    return (
-        f"While you were editing, somebody else changed the {' and the '.join(described)}."
-        " Nothing is saved yet. Save again to keep what you have typed."
+        field = _NAMES[name]
+        described.append(
+            tr("{field} (now “{value}”)", field=field, value=translate(text)[:500])
+            if is_text
+            else field
+        )
+    return tr(
+        "While you were editing, somebody else changed {fields}."
+        " Nothing is saved yet. Save again to keep what you have typed.",
+        fields=Listed.of(described),
     )
 
 
@@ -125,7 +141,7 @@ class EventForm(Pages):
         except _REFUSALS as error:
             return await self._page(request, typed, opened, problem=sentence(error))
         day = read_day(typed.when.start_date)
-        message = "Event created" + await refusal_text(view, item)
+        message = await with_refusals(tr("Event created"), view, item)
         return done(request, message, day, await steps_back(view, None, item))
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
@@ -140,7 +156,9 @@ class EventForm(Pages):
         try:
             event = await open_event(self._context, request, key, name)
         except (NoSuchObject, NoSuchCollection):
-            problem = "While you were editing, this event was deleted or moved. Save to add it as a new one."
+            problem = tr(
+                "While you were editing, this event was deleted or moved. Save to add it as a new one."
+            )
             if typed.repetition.repeat == KEPT or request.form().text("scope", "") == "this":
                 typed = replace(typed, repetition=Repetition())
             return await self._page(request, typed, typed, problem=problem, status=409)
@@ -164,11 +182,11 @@ class EventForm(Pages):
         is_same_calendar = typed.calendar == view.key
         if scope == "this" and event.key and typed.repetition != present.repetition:
             raise BadEvent(
-                "to change the repetition, choose “This and the following” or “All events”"
+                tr("to change the repetition, choose “This and the following” or “All events”")
             )
         if scope == "this" and event.key and not is_same_calendar:
             raise BadEvent(
-                "to change the calendar, choose “This and the following” or “All events”"
+                tr("to change the calendar, choose “This and the following” or “All events”")
             )
         target = (
             view
@@ -185,7 +203,7 @@ class EventForm(Pages):
             target=target,
         )
         steps = await steps_back(view, event.item, item) if is_same_calendar else []
-        message = "Event saved" + await refusal_text(target, item)
+        message = await with_refusals(tr("Event saved"), target, item)
         return done(request, message, read_day(typed.when.start_date), steps, item.etag)
 
     async def _changes(self, typed: Typed, opened: Typed) -> dict[str, Any]:
@@ -202,10 +220,10 @@ class EventForm(Pages):
 
     async def _stored(self, request: WebRequest, event: Opened) -> Typed:
         if event.item.is_masked:
-            raise NotAllowed("this event is private")
+            raise NotAllowed(tr("this event is private"))
         if event.occurrence is None or event.item.content.kind != "VEVENT":
             raise BadEvent(
-                "this is no event. Tasks are edited in their list, and journal entries in apps"
+                tr("this is no event. Tasks are edited in their list, and journal entries in apps")
             )
         typed = Typed.of(event.view.key, event.item.content, event.occurrence, time_zone(request))
         return with_attendees(

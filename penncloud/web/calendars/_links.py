@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from urllib.parse import SplitResult, parse_qs, unquote
 
+from penncloud.platform.i18n import translate, trc
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.scheduling.texts import title_of, when
 from penncloud.services.calendars.view import Item
@@ -38,8 +39,8 @@ async def _describe(
     if found is None or item.is_masked or item.content.kind != "VEVENT":
         return None
     is_cancelled = found.component.word("STATUS") == "CANCELLED"
-    detail = "Canceled" if is_cancelled else when(found, time_zone(request))
-    return LinkPreview("calendar", title_of(found.component), detail)
+    detail = trc("event", "Canceled") if is_cancelled else when(found, time_zone(request))
+    return LinkPreview("calendar", translate(title_of(found.component)), translate(detail))
 
 
 def mount(app: Application, context: WebContext) -> None:

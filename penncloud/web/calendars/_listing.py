@@ -12,7 +12,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Number, as_sentence, reader_locale, tr, translate, trc
 from penncloud.platform.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.ical.components import Component
@@ -24,27 +24,32 @@ from penncloud.services.calendars.scheduling.participants import (
     answer_of,
     find_attendee,
 )
+from penncloud.services.calendars.scheduling.texts import NO_TITLE
+from penncloud.services.calendars.titles import event_title
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Shown
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import sentence
 
 MAX_SHOWN: Final = 2000
 LASTING_PATH: Final = "/calendar/event"
-NO_TITLE: Final = "(no title)"
 COLORS: Final = {
-    "#2f66e8": "Blue",
-    "#0f8a8a": "Teal",
-    "#2f8f46": "Green",
-    "#b7791f": "Yellow",
-    "#d9600f": "Orange",
-    "#d13b3b": "Red",
-    "#c43d8f": "Pink",
-    "#8250df": "Purple",
-    "#6b7688": "Gray",
+    "#2f66e8": tr("Blue"),
+    "#0f8a8a": tr("Teal"),
+    "#2f8f46": tr("Green"),
+    "#b7791f": tr("Yellow"),
+    "#d9600f": tr("Orange"),
+    "#d13b3b": tr("Red"),
+    "#c43d8f": tr("Pink"),
+    "#8250df": tr("Purple"),
+    "#6b7688": tr("Gray"),
 }
 _KEPT_BYTES: Final = 8 * 1024 * 1024
 # What a `Listed` takes besides its texts.
 _LISTED_BYTES: Final = 700
+_STATE_TEXTS: Final = {
+    "unanswered": trc("event", "unanswered"),
+    "declined": trc("event", "declined"),
+    "cancelled": trc("event", "cancelled"),
+}
 _STATES: Final = {"NEEDS-ACTION": "unanswered", "DECLINED": "declined"}
 
 
@@ -111,30 +116,38 @@ class Listed(msgspec.Struct, frozen=True):
         return msgspec.Raw(self.grid_json)
 
 
-def listed_of(view: CalendarView[BusyTimes], shown: Shown, zone: tzinfo, answer: str) -> Listed:
-    """`answer` is that of the calendar's owner if it is an invitation, else ""."""
+def listed_of(
+    view: CalendarView[BusyTimes], shown: Shown, zone: tzinfo, answer: str, calendar: str = ""
+) -> Listed:
+    """`answer` is that of the calendar's owner if it is an invitation, else "".
+
+    `calendar` is its translated title, if the caller has it.
+    """
     item, occurrence, event = shown.item, shown.occurrence, shown.occurrence.component
     start, end = local(occurrence.start, zone), local(occurrence.end, zone)
-    key, calendar = occurrence.key, view.title
+    key, calendar = occurrence.key, calendar or translate(view.shown_title)
     url = event_path(view, item.name, key)
     state = "cancelled" if event.word("STATUS") == "CANCELLED" else _STATES.get(answer, "")
     meeting = meeting_of(event)
+    title = event_title(view, item, event, 200)
     grid: dict[str, Any] = {
         "id": hashlib.sha256(url.encode()).hexdigest()[:12],
-        "title": event.text("SUMMARY")[:200].strip() or NO_TITLE,
+        "title": translate(title or NO_TITLE),
         "place": without_meeting(event.text("LOCATION"), "", meeting)[0][:200],
         "start": clock_text(start),
         "end": clock_text(end),
         "allDay": occurrence.is_all_day,
         "color": color_of(view),
         "state": state,
-        "note": ", ".join(filter(None, (calendar, state))),
+        "note": ", ".join(filter(None, (calendar, state and translate(_STATE_TEXTS[state])))),
         "repeats": bool(key),
         "canMove": view.can_write and not item.is_masked and not answer,
         "etag": item.etag,
         "url": url,
         "moveUrl": event_path(view, item.name, key, "move"),
     }
+    if not title:
+        grid["isUntitled"] = True
     return Listed(
         grid["id"],
         url,
@@ -194,7 +207,13 @@ class EventLists:
                 return await self._of_calendar(view, first, stop, zone)
             except TooManyRepetitions as error:
                 problems.append(
-                    sentence(PennCloudError(f"“{view.title}” cannot be shown: {error}"))
+                    as_sentence(
+                        tr(
+                            "“{title}” cannot be shown: {reason}",
+                            title=view.shown_title,
+                            reason=error,
+                        )
+                    )
                 )
                 return []
 
@@ -206,20 +225,26 @@ class EventLists:
         )
         if len(found) > MAX_SHOWN:
             problems.append(
-                f"Only the first {MAX_SHOWN:,} events are shown. Hide a calendar, or choose a shorter view."
+                tr(
+                    "Only the first {limit} events are shown. Hide a calendar, or choose a shorter view.",
+                    limit=Number(MAX_SHOWN, has_commas=True),
+                )
             )
         return Listing(first, stop, found[:MAX_SHOWN], problems)
 
     async def _of_calendar(
         self, view: CalendarView[BusyTimes], first: date, stop: date, zone: tzinfo
     ) -> Sequence[Listed]:
-        context, key = self._context, (view.user, view.key, first, stop, zone)
+        context, key = self._context, (view.user, view.key, first, stop, zone, reader_locale.get())
         version = view.collection.id, view.token, view.can_write, view.title, view.color
         events = self._kept.get(key, version)
         if events is None:
             found = await view.occurrences(instant(first, zone), instant(stop, zone), zone)
+            title = translate(view.shown_title)
             events = [
-                listed_of(view, x, zone, _answer(context, view.owner, x.occurrence.component))
+                listed_of(
+                    view, x, zone, _answer(context, view.owner, x.occurrence.component), title
+                )
                 async for x in paced(context.environment, found[: MAX_SHOWN + 1])
             ]
             size_bytes = sum(

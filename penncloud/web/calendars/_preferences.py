@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import unicodedata
 from datetime import time
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.preferences import Preferences, preferences_of, set_preferences
 from penncloud.services.collections.collections import BadCollection
 from penncloud.web.calendars._typed import chosen_minutes
@@ -15,10 +17,10 @@ from penncloud.web.core.request import WebRequest
 
 def _clock(text: str) -> time:
     try:
-        hour, minute = map(int, text.split(":")[:2])
+        hour, minute = map(int, unicodedata.normalize("NFKC", text).split(":")[:2])
         return time(hour, minute)
     except (ValueError, OverflowError):
-        raise WebError(400, "Enter the working hours as times, such as 09:00.") from None
+        raise WebError(400, tr("Enter the working hours as times, such as 09:00.")) from None
 
 
 class PreferencePages(Pages):
@@ -44,7 +46,7 @@ class PreferencePages(Pages):
         return see_other(request, "/calendar/preferences?saved=1")
 
     def _page(self, request: WebRequest, chosen: Preferences, problem: str = "") -> bytes:
-        done = "Saved." if request.query.text("saved", "") else ""
+        done = tr("Saved.") if request.query.text("saved", "") else ""
         return self._context.page(
             request, "calendars/preferences.html", problem, chosen=chosen, done=done
         )

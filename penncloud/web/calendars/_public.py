@@ -6,14 +6,17 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import partial
 from typing import Final, NamedTuple
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.busy import busy_kind
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant, zone_of
 from penncloud.services.calendars.sharing import LINK_PATH, feed, feed_etag
+from penncloud.services.calendars.titles import event_title
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Shown
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.profiles import find_zone
+from penncloud.web.calendars._dates import date_text
 from penncloud.web.calendars._transfer import hold_view
 from penncloud.web.core.application import Application
 from penncloud.web.core.conditions import has_etag
@@ -57,12 +60,12 @@ def mount_public(app: Application, context: WebContext) -> None:
         return context.page(
             request,
             "calendars/public.html",
-            title=view.title,
+            title=view.shown_title,
             month=first,
             previous=first - timedelta(days=1),
             following=following,
             zone=str(zone or UTC),
-            rows=[_row(each, first, zone or UTC) for each in events[:MAX_PUBLIC_EVENTS]],
+            rows=[_row(view, each, first, zone or UTC) for each in events[:MAX_PUBLIC_EVENTS]],
             has_more=len(events) > MAX_PUBLIC_EVENTS,
         )
 
@@ -85,7 +88,7 @@ def _month(request: WebRequest, today: date) -> date:
     except ValueError:
         month = date.min
     if not 1900 <= month.year < 3000:
-        raise WebError(400, "A month is written like 2026-03.")
+        raise WebError(400, tr("A month is written like 2026-03."))
     return month
 
 
@@ -100,21 +103,27 @@ async def _events(
     ]
 
 
-def _row(shown: Shown, first: date, zone: tzinfo) -> _Row:
+def _row(view: CalendarView[BusyTimes], shown: Shown, first: date, zone: tzinfo) -> _Row:
     start, end = (datetime.fromtimestamp(each, zone) for each in (shown.start_s, shown.end_s))
     day = max(start.date(), first)
-    begin = f"{start:%H:%M}" if day == start.date() else f"{start.day} {start:%b, %H:%M}"
+    begin = date_text(start, "jm" if day == start.date() else "MMMdjm")
+    time: str
     if shown.occurrence.is_all_day:
         last = end - timedelta(days=1)
-        time = "All day" if last.date() <= day else f"Until {last.day} {last:%b}"
+        time = (
+            tr("All day")
+            if last.date() <= day
+            else tr("Until {date}", date=date_text(last, "MMMd"))
+        )
     elif end == start:
         time = begin
     else:
-        time = f"{begin} to " + (
-            f"{end:%H:%M}" if end.date() == day else f"{end.day} {end:%b, %H:%M}"
+        time = tr(
+            "{start} to {end}",
+            start=begin,
+            end=date_text(end, "jm" if end.date() == day else "MMMdjm"),
         )
     event = shown.occurrence.component
-    title, place, text = (
-        event.text(x)[:_MAX_TEXT_CHARACTERS] for x in ("SUMMARY", "LOCATION", "DESCRIPTION")
-    )
+    title = event_title(view, shown.item, event, _MAX_TEXT_CHARACTERS)
+    place, text = (event.text(x)[:_MAX_TEXT_CHARACTERS] for x in ("LOCATION", "DESCRIPTION"))
     return _Row(day, time, title, place, text)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from calendar import day_name, month_name
+import unicodedata
+from calendar import monthrange
 from collections.abc import Sequence
 from datetime import date
 from typing import Final
@@ -10,18 +11,28 @@ from typing import Final
 import msgspec
 from attrs import evolve
 
+from penncloud.platform.i18n import Listed, tr, trc, trn
 from penncloud.services.calendars.ical.fields import BadEvent
 from penncloud.services.calendars.ical.rules import WEEKDAYS, Rule, parse_rule, rule_text
 from penncloud.services.calendars.ical.series import Series
 from penncloud.services.calendars.ical.times import Time, time_text
+from penncloud.web.calendars._dates import date_text, weekday_name
 from penncloud.web.core.forms import parse_number
 
 # The value of `Repetition.repeat` for what the form cannot express. It stays as it is.
 KEPT: Final = "kept"
-_UNITS: Final = {"DAILY": "day", "WEEKLY": "week", "MONTHLY": "month", "YEARLY": "year"}
+_UNITS: Final = {
+    "DAILY": tr("Every day"),
+    "WEEKLY": tr("Every week"),
+    "MONTHLY": tr("Every month"),
+    "YEARLY": tr("Every year"),
+}
 _MONTHLY: Final = ("day", "last_weekday", "weekday", "last_day")
-_ORDINALS: Final = {1: "first", 2: "second", 3: "third", 4: "fourth", 5: "fifth", -1: "last"}
-_OTHER_RULE: Final = "Repeats as set in another app"
+_POSITIONS: Final = range(-1, 6)
+_LEAP_YEAR: Final = 2000
+_BAD_INTERVAL: Final = tr("the distance between repetitions has to be a number from 1 to 9999")
+_BAD_COUNT: Final = tr("the number of times has to be a number from 1 to 9999")
+_OTHER_RULE: Final = tr("Repeats as set in another app")
 
 
 class Repetition(msgspec.Struct, frozen=True):
@@ -40,8 +51,8 @@ class Repetition(msgspec.Struct, frozen=True):
         if not self.repeat:
             return ""
         if self.repeat.upper() not in _UNITS:
-            raise BadEvent("choose how often the event repeats")
-        interval = _number(self.interval, "the distance between repetitions")
+            raise BadEvent(tr("choose how often the event repeats"))
+        interval = _number(self.interval, _BAD_INTERVAL)
         parts = {"FREQ": self.repeat.upper(), "INTERVAL": str(interval) if interval > 1 else ""}
         weekday, week = WEEKDAYS[start.weekday()], (start.day + 6) // 7
         if self.repeat == "weekly":
@@ -51,10 +62,10 @@ class Repetition(msgspec.Struct, frozen=True):
         elif self.repeat == "monthly" and self.monthly != "day":
             parts["BYDAY"] = f"{week if self.monthly == 'weekday' and week < 5 else -1}{weekday}"
         if self.ends == "after":
-            parts["COUNT"] = str(_number(self.count, "the number of times"))
+            parts["COUNT"] = str(_number(self.count, _BAD_COUNT))
         elif self.ends == "on":
             if until is None:
-                raise BadEvent("enter the day on which the repetition ends")
+                raise BadEvent(tr("enter the day on which the repetition ends"))
             parts["UNTIL"] = time_text(until)
         return rule_text(parts)
 
@@ -88,24 +99,33 @@ def repetition_of(series: Series, shown: date) -> Repetition:
 def repetition_text(series: Series) -> str:
     """Return a text such as "Every 2 weeks on Monday and Friday, 10 times", or "" if nothing repeats."""
     if not series.rules:
-        return "One of a series" if series.repeats else ""
+        return tr("One of a series") if series.repeats else ""
     rule = series.rules[0]
-    days = _days_text(rule) if len(series.rules) == 1 and rule.frequency in _UNITS else None
-    if days is None:
+    text = _pattern_text(rule) if len(series.rules) == 1 and rule.frequency in _UNITS else None
+    if text is None:
         return _OTHER_RULE
-    unit = _UNITS[rule.frequency]
-    text = f"Every {rule.interval} {unit}s" if rule.interval > 1 else f"Every {unit}"
-    text += f" on {days}" if days else ""
-    text += f", {rule.count} time{'s' if rule.count > 1 else ''}" if rule.count else ""
-    return text + (f", until {date_text(rule.until)}" if rule.until else "")
+    if rule.count:
+        text = trn(
+            "{every_week}, {count} time", "{every_week}, {count} times", rule.count, every_week=text
+        )
+    if rule.until:
+        text = tr("{every_week}, until {date}", every_week=text, date=date_text(rule.until))
+    return text
 
 
-def date_text(day: date) -> str:
-    return f"{day.day} {month_name[day.month]} {day.year}"
+def _interval_text(rule: Rule) -> str:
+    if rule.interval == 1:
+        return _UNITS[rule.frequency]
+    return {
+        "DAILY": trn("Every {count} day", "Every {count} days", rule.interval),
+        "WEEKLY": trn("Every {count} week", "Every {count} weeks", rule.interval),
+        "MONTHLY": trn("Every {count} month", "Every {count} months", rule.interval),
+        "YEARLY": trn("Every {count} year", "Every {count} years", rule.interval),
+    }[rule.frequency]
 
 
-def _days_text(rule: Rule) -> str | None:
-    """Return the days within each period, or None if they have no simple words."""
+def _pattern_text(rule: Rule) -> str | None:
+    """Return the interval with its days, or None if these have no simple words."""
     numbers = {name: sorted(values) for name, values in rule.numbers.items()}
     months, days = numbers.pop("BYMONTH", []), numbers.pop("BYMONTHDAY", [])
     weekdays = sorted(rule.weekdays, key=lambda each: each[::-1])
@@ -113,28 +133,59 @@ def _days_text(rule: Rule) -> str | None:
         weekdays = [(each, weekdays[0][1]) for each in numbers.pop("BYSETPOS")]
     if numbers or (days and weekdays) or any(day < -1 for day in days):
         return None
-    if any(position and position not in _ORDINALS for position, _ in weekdays):
+    if any(position not in _POSITIONS for position, _ in weekdays):
         return None
-    if len(days) == len(months) == 1 and days[0] > 0:
-        return f"{days[0]} {month_name[months[0]]}"
+    if months and not days and not weekdays:
+        return None
+    every = _interval_text(rule)
+    if len(days) == len(months) == 1 and 0 < days[0] <= monthrange(_LEAP_YEAR, months[0])[1]:
+        day = date_text(date(_LEAP_YEAR, months[0], days[0]), "MMMMd")
+        return tr("{every_year} on {date}", every_year=every, date=day)
+    text = _with_days(every, weekdays, days)
+    names = Listed.of(date_text(date(_LEAP_YEAR, each, 1), "MMMM") for each in months)
+    return (
+        tr("{every_year_on_day} in {months}", every_year_on_day=text, months=names)
+        if months
+        else text
+    )
+
+
+def _with_days(every: str, weekdays: Sequence[tuple[int, int]], days: Sequence[int]) -> str:
     if weekdays == [(0, day) for day in range(5)]:
-        names = ["weekdays"]
-    else:
-        names = [
-            f"the {_ORDINALS[x]} {day_name[day]}" if x else day_name[day] for x, day in weekdays
-        ]
-    names += [f"day {day}" if day > 0 else "the last day" for day in days]
-    if months and not names:
-        return None
-    return _joined(names) + (f" in {_joined([month_name[x] for x in months])}" if months else "")
+        return trc("Monday to Friday", "{every_week} on weekdays", every_week=every)
+    names = [_weekday_text(position, weekday_name(day)) for position, day in weekdays]
+    if names and not any(position for position, _ in weekdays):
+        return tr(
+            "{every_week} on {weekday_names}", every_week=every, weekday_names=Listed.of(names)
+        )
+    names += [
+        trc("in days_of_month", "day {number}", number=day)
+        if day > 0
+        else trc("in days_of_month", "the last day")
+        for day in days
+    ]
+    return (
+        tr("{every_month} on {days_of_month}", every_month=every, days_of_month=Listed.of(names))
+        if names
+        else every
+    )
 
 
-def _joined(words: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
+def _weekday_text(position: int, name: str) -> str:
+    if not position:
+        return name
+    return {
+        1: trc("in days_of_month", "the first {weekday}", weekday=name),
+        2: trc("in days_of_month", "the second {weekday}", weekday=name),
+        3: trc("in days_of_month", "the third {weekday}", weekday=name),
+        4: trc("in days_of_month", "the fourth {weekday}", weekday=name),
+        5: trc("in days_of_month", "the fifth {weekday}", weekday=name),
+        -1: trc("in days_of_month", "the last {weekday}", weekday=name),
+    }[position]
 
 
-def _number(text: str, what: str) -> int:
-    number = parse_number(text.strip())
+def _number(text: str, refusal: str) -> int:
+    number = parse_number(unicodedata.normalize("NFKC", text).strip())
     if number is None or not 1 <= number <= 9999:
-        raise BadEvent(f"{what} has to be a number from 1 to 9999")
+        raise BadEvent(refusal)
     return number

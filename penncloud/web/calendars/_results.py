@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.undo import Step, undo
 from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
@@ -68,7 +69,7 @@ def mount(app: Application, context: WebContext) -> None:
         except msgspec.DecodeError:
             steps = []
         if not 0 < len(steps) <= 2:
-            raise WebError(400, "There is nothing to undo.")
+            raise WebError(400, tr("There is nothing to undo."))
         cloud = context.cloud
         etag = await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
-        return done(request, "Undone", None, etag=etag)
+        return done(request, tr("Undone"), None, etag=etag)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.reader_reminders import offered_choice
@@ -43,14 +44,15 @@ class SettingsPages(Pages):
 
     async def show(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
-        return await self._page(request, view, view.title, color_of(view))
+        return await self._page(request, view, view.shown_title, color_of(view))
 
     async def save(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
         title, color = request.form().text("title"), request.form().text("color", color_of(view))
         try:
             changes = {} if color == color_of(view) else {COLOR: color}
-            await self._cloud.calendars.update(view, title=title, properties=changes)
+            stored = view.title if title == translate(view.shown_title) else title
+            await self._cloud.calendars.update(view, title=stored, properties=changes)
         except BadCollection as error:
             return await self._page(request, view, title, color, sentence(error))
         return see_other(request, "/calendar")
@@ -59,18 +61,18 @@ class SettingsPages(Pages):
         view = await self._cloud.calendars.open(request.login.name, key)
         hidden = None if request.form().text("is_shown", "") else "1"
         await self._cloud.calendars.update(view, properties={HIDDEN: hidden})
-        return done(request, "Calendar hidden" if hidden else "Calendar shown", None)
+        return done(request, tr("Calendar hidden") if hidden else tr("Calendar shown"), None)
 
     async def set_reminders(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
         readers = self._cloud.feature(CalendarsFeature).reminders.of_readers
         await readers.choose(view, None, chosen_minutes(request.form()))
-        return done(request, "Reminders saved", None)
+        return done(request, tr("Reminders saved"), None)
 
     async def delete(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
         if not request.form().text("confirmed", ""):
-            raise WebError(400, "Please confirm that the calendar is to be deleted.")
+            raise WebError(400, tr("Please confirm that the calendar is to be deleted."))
         await self._cloud.calendars.delete(view)
         return see_other(request, "/calendar")
 
@@ -90,7 +92,7 @@ class SettingsPages(Pages):
             view=view,
             title=title,
             color=color,
-            colors=COLORS if present in COLORS else COLORS | {present: "As set in an app"},
+            colors=COLORS if present in COLORS else COLORS | {present: tr("As set in an app")},
             max_title=MAX_TITLE_CHARACTERS,
             choice=view and offered_choice(view),
             can_share=view and view.can_manage,

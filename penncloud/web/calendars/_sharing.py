@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final, TypeVar, get_args
 from urllib.parse import quote
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, PublicLink, Share, ShareRight
@@ -21,10 +22,10 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
-    "shared": "The calendar is shared.",
-    "removed": "The share has ended.",
-    "linked": "The link is saved.",
-    "revoked": "The link no longer works.",
+    "shared": tr("The calendar is shared."),
+    "removed": tr("The share has ended."),
+    "linked": tr("The link is saved."),
+    "revoked": tr("The link no longer works."),
 }
 _REFUSALS: Final = (
     Refusal(404, "no_such_calendar", NoSuchCollection),
@@ -139,7 +140,9 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             await sharing.share(view, names, _choice(form.text("right"), get_args(ShareRight)))
         except (CannotGrant, AmbiguousNames) as error:
             return await show(
-                request, key, f"The calendar is not shared: {str(error).rstrip('.')}."
+                request,
+                key,
+                tr("The calendar is not shared: {reason}.", reason=translate(error).rstrip(".。")),
             )
         return see_other(request, f"{_url(view)}/sharing?done=shared")
 
@@ -166,4 +169,4 @@ def _choice(text: str, choices: tuple[_T, ...]) -> _T:
     for each in choices:
         if each == text:
             return each
-    raise WebError(400, "Invalid request: unknown right.")
+    raise WebError(400, tr("Invalid request: unknown right."))

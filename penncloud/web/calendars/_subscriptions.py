@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.feeds import BadSubscription
 from penncloud.services.calendars.subscriptions import (
@@ -22,7 +23,7 @@ from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.request import WebRequest
 
 _PAGE: Final = "/calendar/subscriptions"
-_DONE: Final = {"added": "The calendar is added.", "removed": "The subscription has ended."}
+_DONE: Final = {"added": tr("The calendar is added."), "removed": tr("The subscription has ended.")}
 _BAD: Final = Refusal(409, "bad_subscription", (BadSubscription, BadCollection))
 
 api = Endpoints("calendars")
@@ -88,7 +89,7 @@ def mount_subscriptions(app: Application, context: WebContext) -> None:
                 request.login.name, form.text("url"), form.text("title", "")
             )
         except (BadSubscription, BadCollection) as error:
-            return await show(request, f"The calendar is not added: {error}.")
+            return await show(request, tr("The calendar is not added: {reason}.", reason=error))
         return see_other(request, f"{_PAGE}?done=added")
 
     @post(f"{_PAGE}/refresh")

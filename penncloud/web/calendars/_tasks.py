@@ -10,15 +10,17 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.times import Time
+from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, BadTask, Task, TaskFields
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.web.calendars._listing import NO_TITLE, color_of, event_path, local
+from penncloud.web.calendars._listing import color_of, event_path, local
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of, repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done
 from penncloud.web.calendars._typed import When, in_zone_of, one_line, read_day
@@ -29,6 +31,11 @@ from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
+_DONE: Final = trc("task", "Done")
+_UNDATED: Final = tr("No due date")
+_OVERDUE: Final = tr("Overdue")
+_TODAY: Final = tr("Today")
+_LATER: Final = tr("Later")
 _TASK: Final = "/calendar/<key>/tasks/<path:name>"
 
 
@@ -74,12 +81,12 @@ async def task_list(
 
     def heading(task: Task) -> str:
         if are_done:
-            return "Done"
+            return _DONE
         if task.due is None:
-            return "No due date"
+            return _UNDATED
         if task.due_s(zone) < now.timestamp():
-            return "Overdue"
-        return "Today" if local(task.due, zone).date() == now.date() else "Later"
+            return _OVERDUE
+        return _TODAY if local(task.due, zone).date() == now.date() else _LATER
 
     groups = [(text, [_row(x, zone) for x in some]) for text, some in groupby(tasks, heading)]
     targets = [each for each in shown if each.can_write and "VTODO" in each.kinds]
@@ -95,7 +102,7 @@ def _row(task: Task, zone: tzinfo) -> TaskRow:
         task.title[:200] or NO_TITLE,
         task.component.text("DESCRIPTION")[:200],
         local(task.due, zone) if isinstance(task.due, datetime) else task.due,
-        view.title,
+        view.shown_title,
         color_of(view),
         task.item.content.series.repeats,
         view.can_write,
@@ -142,7 +149,7 @@ class _TypedTask(msgspec.Struct, frozen=True):
         if not self.due_date and not self.due_time:
             return None
         if (day := read_day(self.due_date)) is None:
-            raise BadTask("enter the day on which the task is due, such as 2027-01-31")
+            raise BadTask(tr("enter the day on which the task is due, such as 2027-01-31"))
         if not self.due_time:
             return day
         return When(self.due_date, self.due_time, "", self.due_time, False, "").times(zone)[0]
@@ -167,7 +174,9 @@ class TaskPages(Pages):
         item = await self._tasks.create(
             view, msgspec.structs.replace(fields, title=typed.title), uid_of(form, view.key, typed)
         )
-        return done(request, "Task added", None, await steps_back(view, None, item), url=TASKS_PATH)
+        return done(
+            request, tr("Task added"), None, await steps_back(view, None, item), url=TASKS_PATH
+        )
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         task = await self._open(request, key, name)
@@ -179,7 +188,7 @@ class TaskPages(Pages):
         try:
             opened = msgspec.json.decode(request.form().text("opened"), type=_TypedTask)
         except msgspec.DecodeError:
-            raise WebError(400, "The form is damaged. Please open it again.") from None
+            raise WebError(400, tr("The form is damaged. Please open it again.")) from None
         try:
             item = await self._tasks.update(
                 task, typed.fields(opened, task.due, time_zone(request))
@@ -187,14 +196,14 @@ class TaskPages(Pages):
         except (BadObject, NotAllowed, ObjectChanged, QuotaExceeded) as error:
             return self._page(request, task, typed, opened, sentence(error))
         steps = await steps_back(task.view, task.item, item)
-        return done(request, "Task saved", None, steps, url=TASKS_PATH)
+        return done(request, tr("Task saved"), None, steps, url=TASKS_PATH)
 
     async def tick(self, request: WebRequest, key: str, name: str) -> bytes:
         task, form = await self._open(request, key, name), request.form()
         is_done = bool(form.text("is_done", ""))
         item = await self._tasks.set_done(task, form.text("at", ""), is_done=is_done)
         steps = await steps_back(task.view, task.item, item)
-        message = "Task done" if is_done else "Task reopened"
+        message = tr("Task done") if is_done else tr("Task reopened")
         return done(request, message, None, steps, url=TASKS_PATH)
 
     async def _open(self, request: WebRequest, key: str, name: str) -> Task:

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from urllib.parse import quote
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed, Right
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.calendar_files import MAX_FILE_BYTES
@@ -43,7 +44,10 @@ class TransferPages(Pages):
         except (BadImport, NotAllowed) as error:
             return await self._page(request, sentence(error))
         except QuotaExceeded as error:
-            problem = f"{sentence(error)} Import the file again to add the remaining events."
+            problem = tr(
+                "{problem} Import the file again to add the remaining events.",
+                problem=sentence(error),
+            )
             return await self._page(request, problem)
         return await self._page(request, report=report)
 
@@ -73,7 +77,7 @@ def hold_view(
 
     async def confirm() -> None:
         if (await reopen()).right < min(view.right, Right.READ):
-            raise NotAllowed("only busy times are shared")
+            raise NotAllowed(tr("only busy times are shared"))
 
     request.rights.hold(confirm)
 

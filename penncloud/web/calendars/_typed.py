@@ -6,14 +6,17 @@ change that somebody else has made meanwhile is noticed.
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from functools import lru_cache
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import Listed, message_of, tr, trn
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, alarms_of
 from penncloud.services.calendars.ical.links import (
     Attachment,
@@ -26,6 +29,7 @@ from penncloud.services.calendars.ical.rules import WEEKDAYS
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, zone_of
 from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
+from penncloud.web.calendars._dates import date_text
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
@@ -36,7 +40,7 @@ _YEARS: Final = range(1000, 9990)
 def read_day(text: str) -> date | None:
     """Return the day in a field of the type `date`, if it has one."""
     try:
-        day = date.fromisoformat(text.strip())
+        day = date.fromisoformat(unicodedata.normalize("NFKC", text).strip())
     except ValueError:
         return None
     return day if day.year in _YEARS else None
@@ -78,24 +82,27 @@ class When(msgspec.Struct, frozen=True):
 
     @property
     def text(self) -> str:
-        if self.all_day:
-            return f"{self.start_date} to {self.end_date}"
-        return f"{self.start_date} {self.start_time} to {self.end_date} {self.end_time} {self.zone}"
+        """Only for a result of `of`."""
+        times = (self.start_date, self.start_time), (self.end_date, self.end_time)
+        skeleton = "yMMMd" if self.all_day else "yMMMdjm"
+        start, end = (date_text(datetime.fromisoformat("T".join(x)), skeleton) for x in times)
+        span = tr("{start} to {end}", start=start, end=end)
+        return span if self.all_day else Listed.of((span, self.zone), " ")
 
     def time_zone(self, reader: tzinfo) -> tzinfo:
         """Raises BadEvent."""
         try:
             return find_zone(self.zone) or find_zone(check_time_zone(self.zone)) or reader
         except BadProfile as error:
-            raise BadEvent(str(error)) from None
+            raise BadEvent(message_of(error)) from None
 
     def times(self, reader: tzinfo) -> tuple[Time, Time]:
         """Return the start and the end, which is not included. Raises BadEvent."""
         first, last = read_day(self.start_date), read_day(self.end_date or self.start_date)
         if first is None or last is None:
-            raise BadEvent("enter the days of the start and the end, such as 2027-01-31")
+            raise BadEvent(tr("enter the days of the start and the end, such as 2027-01-31"))
         if last < first:
-            raise BadEvent("the event ends before it starts")
+            raise BadEvent(tr("the event ends before it starts"))
         if self.all_day:
             return first, last + timedelta(1)
         zone = self.time_zone(reader)
@@ -104,12 +111,19 @@ class When(msgspec.Struct, frozen=True):
 
 def _moment(day: date, clock: str, zone: tzinfo) -> datetime:
     try:
-        hour, minute = map(int, clock.split(":")[:2])
+        hour, minute = map(int, unicodedata.normalize("NFKC", clock).split(":")[:2])
         moment = datetime.combine(day, time(hour, minute), zone)
     except (ValueError, OverflowError):
-        raise BadEvent("enter the times of the start and the end, such as 14:30") from None
+        raise BadEvent(tr("enter the times of the start and the end, such as 14:30")) from None
     if moment.astimezone(UTC).astimezone(zone).time() != moment.time():
-        raise BadEvent(f"{clock} does not exist on {day} in {zone}, because the clocks go forward")
+        raise BadEvent(
+            tr(
+                "{clock} does not exist on {day} in {zone}, because the clocks go forward",
+                clock=clock,
+                day=date_text(day, "yMMMd"),
+                zone=zone,
+            )
+        )
     return moment
 
 
@@ -164,7 +178,7 @@ class Typed(msgspec.Struct, frozen=True):
         try:
             return msgspec.json.decode(form.text("opened"), type=Typed)
         except msgspec.DecodeError:
-            raise WebError(400, "The form is damaged. Please open it again.") from None
+            raise WebError(400, tr("The form is damaged. Please open it again.")) from None
 
     def edited(self, form: Form) -> Typed:
         """Return the values of a form that was opened with these. That of an invitation has only some."""
@@ -220,7 +234,7 @@ def _attachments(form: Form) -> tuple[Attachment, ...]:
     try:
         return msgspec.json.decode(form.text("attachments"), type=tuple[Attachment, ...])
     except msgspec.DecodeError:
-        raise WebError(400, "The form is damaged. Please open it again.") from None
+        raise WebError(400, tr("The form is damaged. Please open it again.")) from None
 
 
 def one_line(text: str) -> str:
@@ -231,7 +245,7 @@ def one_line(text: str) -> str:
 def _minutes(text: str) -> int:
     number = parse_number(text.removeprefix("-"))
     if number is None:
-        raise WebError(400, "The time of a reminder is not a number.")
+        raise WebError(400, tr("The time of a reminder is not a number."))
     return -number if text.startswith("-") else number
 
 
@@ -240,12 +254,27 @@ def chosen_minutes(form: Form) -> list[int]:
     return [_minutes(each) for each in form.all("reminder") if each]
 
 
+@lru_cache(100)
 def reminder_text(minutes: int) -> str:
     """Return a text such as "2 hours before"."""
     if not minutes:
-        return "At the start"
-    units = (("week", 7 * 24 * 60), ("day", 24 * 60), ("hour", 60), ("minute", 1))
-    unit, count = next((name, abs(minutes) // x) for name, x in units if not minutes % x)
-    return (
-        f"{count} {unit}{'s' if count > 1 else ''} {'before' if minutes > 0 else 'after the start'}"
-    )
+        return tr("At the start")
+    unit = next(each for each in (7 * 24 * 60, 24 * 60, 60, 1) if not minutes % each)
+    count = abs(minutes) // unit
+    if minutes > 0:
+        texts = {
+            7 * 24 * 60: trn("{count} week before", "{count} weeks before", count),
+            24 * 60: trn("{count} day before", "{count} days before", count),
+            60: trn("{count} hour before", "{count} hours before", count),
+            1: trn("{count} minute before", "{count} minutes before", count),
+        }
+    else:
+        texts = {
+            7 * 24 * 60: trn(
+                "{count} week after the start", "{count} weeks after the start", count
+            ),
+            24 * 60: trn("{count} day after the start", "{count} days after the start", count),
+            60: trn("{count} hour after the start", "{count} hours after the start", count),
+            1: trn("{count} minute after the start", "{count} minutes after the start", count),
+        }
+    return texts[unit]

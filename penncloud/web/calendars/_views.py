@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 
+from penncloud.platform.i18n import reader_locale, tr, trc
+from penncloud.platform.i18n.formats import first_weekday
 from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._tasks import task_list
 from penncloud.web.calendars._typed import read_day
@@ -13,7 +15,13 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
-VIEWS: Final = ("day", "week", "month", "agenda", "tasks")
+VIEWS: Final = {
+    "day": tr("Day"),
+    "week": tr("Week"),
+    "month": tr("Month"),
+    "agenda": trc("list of coming events", "Agenda"),
+    "tasks": tr("Tasks"),
+}
 # The script writes both. That of the day soon expires, so the next morning begins with today.
 _VIEW_COOKIE: Final = "penncloud_calendar"
 _DAY_COOKIE: Final = "penncloud_calendar_day"
@@ -21,7 +29,7 @@ _DAYS: Final = {"day": 1, "week": 7, "agenda": 30, "tasks": 0}
 
 
 def _days(view: str, day: date) -> tuple[date, date]:
-    """Return the first day to list and the one after the last. Only the browser knows when weeks begin."""
+    """Return the first day to list and the one after the last. They suffice wherever weeks begin."""
     if view == "month":
         return day.replace(day=1) - timedelta(6), day.replace(day=1) + timedelta(37)
     return day - timedelta(6 if view == "week" else 0), day + timedelta(_DAYS[view])
@@ -68,6 +76,7 @@ def mount(app: Application, context: WebContext) -> None:
             "calendars/calendar.html",
             state=state,
             views=VIEWS,
+            first_weekday=(first_weekday() + 1) % 7 if reader_locale.get().region else "",
             today=now.date(),
             previous=previous,
             following=following,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.collections.collections import BadCollection, BadObject, NoSuchCollection
 from penncloud.services.contacts.contacts import NoSuchContact, StaleContact
@@ -31,7 +32,7 @@ _CARD: Final = "/contacts/books/<key>/cards/<name>"
 
 def mount(app: Application, context: WebContext) -> None:
     context.templates.globals["contact_path"] = contact_path
-    context.navigation.add("Contacts", "/contacts", icon="people")
+    context.navigation.add(tr("Contacts"), "/contacts", icon="people")
     api.mount(app, context)
     get = partial(app.route, errors=_ERRORS)
     post = partial(get, methods=["POST"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.collections.collections import DEFAULT, BadCollection
 from penncloud.services.contacts.books import MAX_TITLE_CHARS, AddressBook
@@ -34,7 +35,8 @@ class BookPages(Pages):
 
     async def rename(self, request: WebRequest, key: str) -> bytes:
         book, title = await self._open(request, key), _title(request)
-        await book.require(Manage).update(title=title)
+        is_same = title == translate(book.shown_title)
+        await book.require(Manage).update(title=book.title if is_same else title)
         return see_other(request, "/contacts/books")
 
     async def delete(self, request: WebRequest, key: str) -> bytes:
@@ -44,7 +46,7 @@ class BookPages(Pages):
     async def export(self, request: WebRequest, key: str) -> None:
         kind = request.query.text("format", "vcard3")
         if kind != "csv" and kind not in _VERSIONS:
-            raise WebError(400, "The format is vcard3, vcard4 or csv.")
+            raise WebError(400, tr("The format is vcard3, vcard4 or csv."))
         await send_book(request, await self._open(request, key), kind)
 
     async def import_file(self, request: WebRequest) -> bytes:
@@ -55,7 +57,10 @@ class BookPages(Pages):
         except BadImport as error:
             return await self._page(request, sentence(error))
         except QuotaExceeded as error:
-            problem = f"{sentence(error)} Import the file again to add the remaining contacts."
+            problem = tr(
+                "{problem} Import the file again to add the remaining contacts.",
+                problem=sentence(error),
+            )
             return await self._page(request, problem)
         return await self._page(request, report=report, target=book)
 
@@ -94,5 +99,5 @@ async def send_book(request: WebRequest, book: AddressBook[Read], kind: str) -> 
 
 def _title(request: WebRequest) -> str:
     if not (title := request.form().text("title").strip()):
-        raise BadCollection("enter a name for the address book")
+        raise BadCollection(tr("enter a name for the address book"))
     return title

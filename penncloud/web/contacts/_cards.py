@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import calendar
 import re
+import unicodedata
+from datetime import date
 from typing import Final
 from urllib.parse import urlencode
 
@@ -11,6 +13,8 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.platform.i18n.formats import date_text
 from penncloud.services.base.rights import Edit
 from penncloud.services.collections.collections import DEFAULT, BadObject
 from penncloud.services.contacts.contacts import Contact, StaleContact
@@ -19,6 +23,7 @@ from penncloud.services.contacts.feature import contact_path
 from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
 from penncloud.services.contacts.finding import all_groups
 from penncloud.services.contacts.index import group_id, photo_id
+from penncloud.services.contacts.regional import date_order, is_family_name_first, ordered_name
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.links import is_harmless
 from penncloud.services.identity.profiles import BadProfile
@@ -27,13 +32,15 @@ from penncloud.services.mail.message.typed_addresses import as_typed
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.contacts._books import set_download
 from penncloud.web.contacts._form import one_line, read_birthday, read_fields, typed_birthday
+from penncloud.web.contacts._labels import shown_label
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 
-_DONE: Final = {"saved": "Contact saved.", "sender": "The sender is in your contacts."}
+_DONE: Final = {"saved": tr("Contact saved."), "sender": tr("The sender is in your contacts.")}
+_LEAP_YEAR: Final = 2000
 _HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)+(:[0-9]+)?([/?#]\S*)?")
 
 
@@ -69,6 +76,7 @@ class CardPages(Pages):
                 + urlencode({"to": as_typed([NamedAddress(fields.full_name, address)])})
             ),
             phone_url=_phone_url,
+            shown_label=shown_label,
             website_url=_website_url,
             done=_DONE.get(request.query.text("done", ""), ""),
         )
@@ -77,7 +85,7 @@ class CardPages(Pages):
         """Respond with the picture in a card. Only the browser decodes it."""
         photo = photo_of((await self._cloud.contacts.get(request.login.name, key, name)).card)
         if not (kind := photo_type(photo)):
-            raise WebError(404, "There is no such photo.")
+            raise WebError(404, tr("There is no such photo."))
         is_present = request.query.text("id", "") == photo_id(photo)
         request.setHeader("content-type", kind)
         request.setHeader(
@@ -177,8 +185,15 @@ class CardPages(Pages):
             is_stale=is_stale,
             one_line=one_line,
             no_address=PostalAddress(),
-            labels=sorted(LABELS),
-            months=calendar.month_name[1:],
+            labels=sorted(map(shown_label, LABELS)),
+            shown_label=shown_label,
+            date_order=date_order() or "dmy",
+            is_family_name_first=is_family_name_first(),
+            usual_name=ordered_name(typed.fields),
+            months=[
+                date_text(date(_LEAP_YEAR, x, 1), "LLLL") or calendar.month_name[x]
+                for x in range(1, 13)
+            ],
             max_bytes=MAX_PICTURE_BYTES,
         )
 
@@ -188,15 +203,17 @@ def _photo_url(contact: Contact) -> str:
     return f"{contact_path(contact.book.key, contact.name)}/photo?id={photo}" if photo else ""
 
 
-def _date_text(date: str) -> str:
-    if not date:
+def _date_text(born: str) -> str:
+    if not born:
         return ""
-    year, month, day = split_date(date)
-    return f"{day} {calendar.month_name[month]} {year or ''}".strip()
+    year, month, day = split_date(born)
+    local = date_text(date(year or _LEAP_YEAR, month, day), "yMMMMd" if year else "MMMMd")
+    return local or f"{day} {calendar.month_name[month]} {year or ''}".strip()
 
 
 def _phone_url(number: str) -> str:
     """Return "" for a number with words, such as an extension. In +49 (0)30, the zero is not dialled."""
+    number = unicodedata.normalize("NFKC", number)
     if not re.fullmatch(r"\+?[0-9 ()./\u00a0\u2010-\u2013-]*[0-9]", number[:100]):
         return ""
     return "tel:" + re.sub(r"(?<=[0-9]) ?\(0\)|[^0-9+]", "", number)

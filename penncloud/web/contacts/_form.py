@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from itertools import zip_longest
 from typing import Final
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.contacts.dates import make_date
 from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
+from penncloud.web.contacts._labels import stored_label
 from penncloud.web.core.forms import Form, parse_number
 
 _TEXTS: Final = (
@@ -30,9 +33,12 @@ def read_fields(form: Form, old: Fields) -> Fields:
     texts = [getattr(old, each) for each in _TEXTS if each != "note"]
     texts += [text for each in items for text in msgspec.structs.astuple(each)]
     original = {one_line(each): each for each in texts}
+    labels = {each.label for each in items}
 
     def rows(kind: str, *parts: str) -> list[list[str]]:
-        columns = (form.all(f"{kind}_{each}") for each in parts)
+        columns = [form.all(f"{kind}_{each}") for each in parts]
+        at = parts.index("label")
+        columns[at] = [x if x in labels else stored_label(x) for x in columns[at]]
         return [[original.get(x, x) for x in row] for row in zip_longest(*columns, fillvalue="")]
 
     def labelled(kind: str) -> tuple[Labelled, ...]:
@@ -51,7 +57,8 @@ def read_fields(form: Form, old: Fields) -> Fields:
 
 
 def typed_birthday(form: Form) -> tuple[str, str, str]:
-    return form.text("year", "").strip(), form.text("month", ""), form.text("day", "").strip(". ")
+    year, day = (unicodedata.normalize("NFKC", form.text(x, "")).strip() for x in ("year", "day"))
+    return year.rstrip("年 "), form.text("month", ""), day.strip(".日号 ").removesuffix("er")
 
 
 def read_birthday(form: Form) -> str:
@@ -60,10 +67,10 @@ def read_birthday(form: Form) -> str:
     if not any(typed):
         return ""
     if year and (len(year) != 4 or not parse_number(year)):
-        raise BadObject("write the year of the birthday with four digits, or leave it empty")
+        raise BadObject(tr("write the year of the birthday with four digits, or leave it empty"))
     if not month or not day:
-        raise BadObject("a birthday needs a day and a month")
+        raise BadObject(tr("a birthday needs a day and a month"))
     year_number, month_number, day_number = (parse_number(each) or 0 for each in typed)
     if not (date := make_date(year_number, month_number, day_number)):
-        raise BadObject("the month of the birthday does not have this day")
+        raise BadObject(tr("the month of the birthday does not have this day"))
     return date

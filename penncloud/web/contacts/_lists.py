@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
@@ -64,7 +65,7 @@ class ListPages(Pages):
         own = [each for each in books if each.can_write]
         chosen = [each for each in books if each.key == key] if key else own
         if not chosen:
-            raise NoSuchCollection("this address book does not exist")
+            raise NoSuchCollection(tr("this address book does not exist"))
         groups, listing = await both(
             all_groups(own), find_contacts(chosen, after, PAGE_CONTACTS, text=text, group=group)
         )
@@ -76,7 +77,7 @@ class ListPages(Pages):
         is_deletion = bool(form.text("delete", ""))
         title = "" if is_deletion else " ".join(form.text("title").split())
         if not title and not is_deletion:
-            raise WebError(422, "Enter a name for the group.")
+            raise WebError(422, tr("Enter a name for the group."))
         for book in await self._cloud.address_books.own(request.login.name):
             await rename_group(book, form.text("group"), title)
         return see_other(

@@ -3,6 +3,7 @@
 
 import { subscribe } from "../events.js";
 import { postForm } from "../http.js";
+import { isComposing, tr, trc } from "../i18n.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../navigation.js";
 import { showNotice } from "../notice.js";
 import { beginLoading, changes, etagOf, expected, isSending, perform, showResult } from "./changes.js";
@@ -19,7 +20,7 @@ const YEAR_S = 365 * 24 * 3600;
 const DAY_KEPT_S = 2 * 3600;
 const WHOLE_TITLE_CHARS = 150;
 const DAYS = { day: 1, week: 7, month: 0, agenda: 30, tasks: 0 };
-const LISTS = { agenda: "Agenda", tasks: "Tasks" };
+const LISTS = { agenda: trc("list of coming events", "Agenda"), tasks: tr("Tasks") };
 
 const byId = (id) => document.getElementById(id);
 const period = document.querySelector(".period");
@@ -53,7 +54,7 @@ function rangeOf({ view, date }) {
 
 function setTitle(text) {
   byId("period").textContent = text;
-  document.title = `${text} · Calendar · PennCloud`;
+  document.title = `${text} · ${tr("Calendar")} · PennCloud`;
 }
 
 const isGone = (url) => expected.get(url) === null || expected.get(url.split("/", 3).join("/"))?.isShown === false;
@@ -192,7 +193,7 @@ async function move(event, times) {
   perform({
     effects: [[event.url, event, { ...event, ...times }]],
     send: () => postForm(event.moveUrl, new URLSearchParams({ ...times, scope, etag: etagOf(event) })),
-    text: "Event moved",
+    text: tr("Event moved"),
     canUndo: true,
     // Moving more of a series changes the addresses of its events.
     etag: event.repeats && scope !== "this" ? "" : event.etag,
@@ -205,7 +206,7 @@ async function remove(event) {
     perform({
       effects: deletionOf(event.url, scope, shownEvents()),
       send: () => postForm(pathOf(event.url, "delete"), new URLSearchParams({ scope, etag: etagOf(event) })),
-      text: "Event deleted",
+      text: tr("Event deleted"),
       canUndo: true,
     });
   }
@@ -219,12 +220,12 @@ function setShown(box) {
   perform({
     effects: [[calendarOf(box), { isShown: !isShown }, { isShown }]],
     send: () => postForm(box.form.action, body),
-    text: isShown ? "Calendar shown" : "Calendar hidden",
+    text: isShown ? tr("Calendar shown") : tr("Calendar hidden"),
   });
 }
 
 /** Return whether a title in the grid is that of the event. The server shortens long ones. */
-const isWhole = (title) => title !== "(no title)" && title.length < WHOLE_TITLE_CHARS;
+const isWhole = ({ title, isUntitled }) => !isUntitled && title.length < WHOLE_TITLE_CHARS;
 
 const closeList = () => document.querySelector("#calendars:popover-open")?.hidePopover();
 
@@ -242,13 +243,13 @@ const smallMonth = new SmallMonth(byId("small-month"), (date) => {
 
 const grid = new Grid(byId("grid"), {
   open: (event) => panel.open(event.url, event.title),
-  edit: (event) => panel.open(pathOf(event.url, "edit"), "Edit event", isWhole(event.title) ? event.title : null),
+  edit: (event) => panel.open(pathOf(event.url, "edit"), tr("Edit event"), isWhole(event) ? event.title : null),
   create({ start, end = "", allDay }) {
     // On a phone, the days of a month are too small to show their events.
     if (!end && chosen().view === "month" && matchMedia("(max-width: 44rem)").matches) {
       navigation.go(addressOf({ view: "day", date: start.slice(0, 10) }));
     } else {
-      panel.open(`/calendar/new?${new URLSearchParams({ start, end, all_day: allDay ? "on" : "" })}`, "New event");
+      panel.open(`/calendar/new?${new URLSearchParams({ start, end, all_day: allDay ? "on" : "" })}`, tr("New event"));
     }
   },
   move,
@@ -280,7 +281,7 @@ document.addEventListener("change", ({ target }) => {
 const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", s: "view-tasks", c: "new-event", "?": "keys" };
 
 document.addEventListener("keydown", (event) => {
-  if (!isTyping(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, event.key)) {
+  if (!isTyping(event) && !isComposing(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, event.key)) {
     event.preventDefault();
     if (event.key === "c" && chosen().view === "tasks") {
       byId("task-name").focus();

@@ -1,6 +1,7 @@
 // The changes that the page shows before the server's views have them.
 
 import { postForm } from "../http.js";
+import { tr } from "../i18n.js";
 import { act, showNotice } from "../notice.js";
 
 /** What the user has made of events, tasks and calendars, by their addresses. null stands for one that is gone. */
@@ -57,14 +58,14 @@ async function tracked(send, etag) {
 
 async function sendUndo({ undo }) {
   if (!undo) {
-    throw new Error("This change cannot be undone.");
+    throw new Error(tr("This change cannot be undone."));
   }
   return postForm("/calendar/undo", new URLSearchParams({ undo }));
 }
 
 /** Tell what the server has done, and offer to take it back. */
 export function showResult(result) {
-  showNotice(result.message, result.undo ? () => perform({ text: "Undone", send: () => sendUndo(result) }) : undefined);
+  showNotice(result.message, result.undo ? () => perform({ text: tr("Undone"), send: () => sendUndo(result) }) : undefined);
 }
 
 /**

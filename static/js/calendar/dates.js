@@ -1,5 +1,7 @@
 // Times on the clock of the reader, as the server and the fields of forms write them: 2027-01-31T09:30.
 
+import { region } from "../i18n.js";
+
 export const DAY_MINUTES = 24 * 60;
 
 const digits = (number, length = 2) => String(number).padStart(length, "0");
@@ -26,19 +28,23 @@ export function weekdayOf(clock) {
   return asUtc(clock).getUTCDay();
 }
 
-export function clockText(clock, options, locale = undefined) {
-  return new Intl.DateTimeFormat(locale, { timeZone: "UTC", ...options }).format(asUtc(clock));
+export function clockText(clock, options) {
+  return new Intl.DateTimeFormat(region, { timeZone: "UTC", ...options }).format(asUtc(clock));
 }
 
-/** Return the days and times of an event in the browser's language. */
+/** Return the days and times of an event as the user's region writes them. */
 export function spanText({ start, end, allDay }) {
   const time = allDay ? {} : { hour: "numeric", minute: "2-digit" };
-  const format = new Intl.DateTimeFormat(undefined, { timeZone: "UTC", weekday: "short", day: "numeric", month: "short", ...time });
+  const format = new Intl.DateTimeFormat(region, { timeZone: "UTC", weekday: "short", day: "numeric", month: "short", ...time });
   return format.formatRange(asUtc(start), asUtc(allDay ? later(end, -DAY_MINUTES) : end));
 }
 
-/** Return the day on which weeks begin in the browser's region. */
+/** Return the day on which weeks begin in the user's region, or else in the browser's. 0 is Sunday. */
 export function firstWeekday() {
+  const given = document.querySelector("[data-first-weekday]")?.dataset.firstWeekday;
+  if (given) {
+    return Number(given);
+  }
   const locale = new Intl.Locale(new Intl.DateTimeFormat().resolvedOptions().locale);
   const week = locale.getWeekInfo?.() ?? locale.weekInfo;
   return week ? week.firstDay % 7 : Number(!["US", "CA", "BR", "JP"].includes(locale.maximize().region));

@@ -1,5 +1,6 @@
 // What the page expects of an action, for `perform` of changes.js. The server's next view has the rest, such as repetitions.
 
+import { tr } from "../i18n.js";
 import { addDays } from "./dates.js";
 
 /** Return the address of another action on the same event or task, such as "delete". */
@@ -32,17 +33,18 @@ function timesOf(body, zone) {
 }
 
 function saving(url, body, events, zone) {
-  const texts = body.has("title") && { title: body.get("title").trim() || "(no title)", place: body.get("place") };
+  const title = body.get("title")?.trim();
+  const texts = body.has("title") && { title: title || tr("(no title)"), isUntitled: !title, place: body.get("place") };
   const times = texts && timesOf(body, zone);
   if (body.get("uid") === "") {
     const id = body.get("nonce");
     const color = document.getElementById(`show-${encodeURIComponent(body.get("calendar"))}`)?.dataset.color;
     const event = { id, url: id, color, note: "", state: "unsaved", ...texts, ...times };
-    return { text: "Event created", effects: times ? [[id, null, event]] : [] };
+    return { text: tr("Event created"), effects: times ? [[id, null, event]] : [] };
   }
   const [event] = within(url, "this", events);
   const effects = event ? [[url, event, { ...event, ...texts, ...times }]] : [];
-  return { text: "Event saved", effects, etag: event?.repeats ? "" : event?.etag };
+  return { text: tr("Event saved"), effects, etag: event?.repeats ? "" : event?.etag };
 }
 
 /** Return the options of `perform` for a form of the dialog. */
@@ -54,16 +56,16 @@ export function changeOfForm(form, body, events, zone) {
     case "save":
       return { ...saving(url, body, events, zone), canUndo: true };
     case "delete":
-      return { text: "Event deleted", effects: deletionOf(url, scope, events), canUndo: true };
+      return { text: tr("Event deleted"), effects: deletionOf(url, scope, events), canUndo: true };
     case "answer": {
       const state = body.get("answer") === "DECLINED" ? "declined" : "";
-      return { text: "Answer sent", effects: within(url, scope, events).map((event) => [event.url, event, { ...event, state }]) };
+      return { text: tr("Answer sent"), effects: within(url, scope, events).map((event) => [event.url, event, { ...event, state }]) };
     }
     case "save-task":
-      return { text: "Task saved", effects: [[task, { title: JSON.parse(body.get("opened")).title }, { title: body.get("title") }]], canUndo: true };
+      return { text: tr("Task saved"), effects: [[task, { title: JSON.parse(body.get("opened")).title }, { title: body.get("title") }]], canUndo: true };
     case "delete-task":
-      return { text: "Task deleted", effects: [[task, {}, null]], canUndo: true };
+      return { text: tr("Task deleted"), effects: [[task, {}, null]], canUndo: true };
     default:
-      return { text: "Saving…" };
+      return { text: tr("Saving…") };
   }
 }

@@ -1,11 +1,11 @@
 // Help in the form of an event: the end follows the start, repetitions name their days, and attendees' free times are shown.
 
 import { request } from "../http.js";
+import { tr } from "../i18n.js";
 import { clockText, later, minutesBetween, weekdayOf } from "./dates.js";
 import { editLinks } from "./event-links.js";
 
 const WEEKDAYS = ["SU", "MO", "TU", "WE", "TH", "FR", "SA"];
-const ORDINALS = ["first", "second", "third", "fourth", "last"];
 const PAUSE_MS = 300;
 
 function timeOf(form, name) {
@@ -14,8 +14,15 @@ function timeOf(form, name) {
 
 function nameMonthlyDays(form, start) {
   const day = Number(start.slice(8, 10));
-  const weekday = clockText(start, { weekday: "long" }, "en");
-  const texts = { day: `on day ${day}`, weekday: `on the ${ORDINALS[Math.floor((day - 1) / 7)]} ${weekday}`, last_weekday: `on the last ${weekday}` };
+  const weekday = clockText(start, { weekday: "long" });
+  const byWeek = [
+    tr("on the first {weekday}", { weekday }),
+    tr("on the second {weekday}", { weekday }),
+    tr("on the third {weekday}", { weekday }),
+    tr("on the fourth {weekday}", { weekday }),
+    tr("on the last {weekday}", { weekday }),
+  ];
+  const texts = { day: tr("on day {number}", { number: day }), weekday: byWeek[Math.floor((day - 1) / 7)], last_weekday: byWeek.at(-1) };
   for (const option of form.elements.monthly.options) {
     option.textContent = texts[option.value] ?? option.textContent;
   }

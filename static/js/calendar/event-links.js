@@ -1,6 +1,7 @@
 // The meeting room and the attachments in the form of an event.
 
 import { postJson } from "../http.js";
+import { tr } from "../i18n.js";
 
 const changed = (field) => field.dispatchEvent(new Event("input", { bubbles: true }));
 
@@ -55,7 +56,7 @@ function editAttachments(form, showProblem) {
     const row = form.querySelector("[data-attachment]").content.firstElementChild.cloneNode(true);
     Object.assign(row.querySelector("a"), { href: url, title: url });
     row.querySelector("bdi").textContent = name;
-    row.querySelector("button").ariaLabel = `Remove ${name}`;
+    row.querySelector("button").ariaLabel = tr("Remove {name}", { name });
     row.querySelector("button").addEventListener("click", () => {
       store(attached().filter((each) => each.url !== url));
       button.focus();

@@ -2,6 +2,7 @@
 // nothing that was typed is lost if the server cannot be reached.
 
 import { fetchWatched, repeating, RequestFailed } from "../http.js";
+import { tr } from "../i18n.js";
 import { isPlainClick, parsePage } from "../navigation.js";
 import { keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
@@ -38,7 +39,7 @@ async function send(form, body) {
     return answer;
   };
   const response = await (isRepeatable ? repeating(attempt) : attempt()).catch(() => {
-    throw new Error("The server cannot be reached. Please try again.");
+    throw new Error(tr("The server cannot be reached. Please try again."));
   });
   if (response.headers.get("content-type") === "application/json") {
     const result = await response.json();
@@ -49,7 +50,7 @@ async function send(form, body) {
   }
   const again = parsePage(await response.text()).querySelector("[data-panel]");
   if (!again) {
-    throw new Error(`The server responded with status ${response.status}. Please try again.`);
+    throw new Error(tr("The server responded with status {status}. Please try again.", { status: response.status }));
   }
   return { again };
 }
@@ -60,7 +61,7 @@ async function copyLink(event) {
   if (link && navigator.clipboard && isPlainClick(event)) {
     event.preventDefault();
     await navigator.clipboard.writeText(link.href);
-    link.nextElementSibling.textContent = "Link copied";
+    link.nextElementSibling.textContent = tr("Link copied");
   }
 }
 

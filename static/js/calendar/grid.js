@@ -1,5 +1,6 @@
 // The grids of a month, a week and a day, which the library EventCalendar draws.
 
+import { region, tr, trn } from "../i18n.js";
 import { restoreScroll, saveScroll } from "../navigation.js";
 import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
 
@@ -18,6 +19,7 @@ function eventContent({ event, timeText }) {
   title.dir = "auto";
   const time = element("span", "time", event.allDay ? "" : timeText);
   time.ariaHidden = "true";
+  time.dir = "auto";
   if (!source.id) {
     return { domNodes: [time] };
   }
@@ -76,7 +78,8 @@ function correctRoles(root) {
 /** Return the times of an event after an arrow key, or null. With Alt, only its end moves. */
 function afterKey(event, { key, altKey }, view) {
   const vertical = { ArrowUp: -1, ArrowDown: 1 }[key] ?? 0;
-  const horizontal = { ArrowLeft: -1, ArrowRight: 1 }[key] ?? 0;
+  const forward = document.dir === "rtl" ? -1 : 1;
+  const horizontal = { ArrowLeft: -forward, ArrowRight: forward }[key] ?? 0;
   const row = view === "month" ? 7 * DAY_MINUTES : event.allDay ? 0 : STEP_MINUTES;
   const minutes = vertical * row + horizontal * DAY_MINUTES;
   const times = { start: altKey ? event.start : later(event.start, minutes), end: later(event.end, minutes) };
@@ -186,8 +189,10 @@ export class Grid {
     return {
       headerToolbar: { start: "", center: "", end: "" },
       height: "100%",
+      locale: region,
+      buttonText: (texts) => ({ ...texts, close: tr("Close") }),
       firstDay: firstWeekday(),
-      allDayContent: "all day",
+      allDayContent: tr("all day"),
       dayMaxEvents: true,
       nowIndicator: true,
       scrollTime: "07:30",
@@ -200,7 +205,7 @@ export class Grid {
         timeGridWeek: { ...columns, titleFormat: { year: "numeric", month: "short", day: "numeric" } },
         timeGridDay: { ...columns, titleFormat: { year: "numeric", month: "long", day: "numeric" } },
       },
-      moreLinkContent: ({ num }) => (narrow.matches ? `+${num}` : `${num} more`),
+      moreLinkContent: ({ num }) => (narrow.matches ? `+${num}` : trn("{count} more", "{count} more", num)),
       eventContent,
       datesSet: ({ view }) => this.#actions.titled(view.title),
       eventClick: ({ event }) => this.#actions.open(event.extendedProps),
@@ -239,7 +244,7 @@ export class Grid {
     if (press.key === "Escape" && this.#nudged) {
       this.#library.updateEvent(forLibrary(this.#events.get(this.#nudged.id)));
       this.#nudged = null;
-      this.#actions.announce("Not moved");
+      this.#actions.announce(tr("Not moved"));
       this.#actions.rested();
     } else if (event?.canMove && !this.#nudged && !press.ctrlKey && !press.metaKey && ["e", "Delete", "Backspace"].includes(press.key)) {
       press.preventDefault();

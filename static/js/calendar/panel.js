@@ -1,5 +1,6 @@
 // The dialog of the calendar, with the details or the form of an event or a task.
 
+import { tr } from "../i18n.js";
 import { holdPage } from "../leaving.js";
 import { loadPage } from "../navigation.js";
 import { hideNotice, showNotice } from "../notice.js";
@@ -47,7 +48,7 @@ export class Panel {
       if (isChanged(early)) {
         early.dataset.isSubmitted = "";
         this.#close();
-        showNotice("Saving…");
+        showNotice(tr("Saving…"));
         holdPage(loading.then(() => true, () => false));
       }
     };
@@ -102,7 +103,7 @@ export class Panel {
     }
     const content = early.parentElement;
     content.ariaBusy = null;
-    Object.assign(content.querySelector("p"), { className: "problem", role: "alert", textContent: `${problem} Press Enter to try again.` });
+    Object.assign(content.querySelector("p"), { className: "problem", role: "alert", textContent: tr("{problem} Press Enter to try again.", { problem }) });
     this.#mount(content);
     early.elements.title.focus();
     early.onsubmit = (event) => {

@@ -1,6 +1,7 @@
 // The view of tasks: adding one, and ticking one off.
 
 import { postForm, repeating } from "../http.js";
+import { isComposing, tr } from "../i18n.js";
 import { expected, perform } from "./changes.js";
 
 const ADDED = "added-task:"; // begins the keys of new tasks in `expected`
@@ -49,7 +50,7 @@ function tick(box) {
   perform({
     effects: [[urlOf(row), { isDone: !isDone }, stays ? { isDone } : null]],
     send: () => postForm(box.form.action, body),
-    text: isDone ? "Task done" : "Task reopened",
+    text: isDone ? tr("Task done") : tr("Task reopened"),
     canUndo: true,
   });
 }
@@ -64,7 +65,7 @@ async function add() {
   const isAdded = await perform({
     effects: [[ADDED + nonce, null, { title: body.get("title") }]],
     send: () => repeating(() => postForm(form.action, body)),
-    text: "Task added",
+    text: tr("Task added"),
     canUndo: true,
   });
   if (!isAdded && !title.value) {
@@ -76,5 +77,5 @@ form.addEventListener("submit", (event) => {
   event.preventDefault();
   add();
 });
-form.addEventListener("keydown", ({ key, target }) => key === "Escape" && target.blur());
+form.addEventListener("keydown", (event) => event.key === "Escape" && !isComposing(event) && event.target.blur());
 document.addEventListener("change", ({ target }) => target.matches("[data-tick]") && tick(target));

@@ -17,6 +17,7 @@ from typing import Final
 from attrs import define, field
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import Number, message_of, tr
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
@@ -53,6 +54,7 @@ from penncloud.services.calendars.ical.zones import Zones
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
 from penncloud.services.formats.charsets import decode_unlabelled, guess_codec
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.formats.times import day_message
 from penncloud.services.formats.zone_names import find_named_zone
 
 MAX_FILE_BYTES: Final = 50_000_000
@@ -103,7 +105,9 @@ class CalendarFile:
     async def read(cls, environment: Environment, data: bytes) -> CalendarFile:
         """Raises BadObject if it is no calendar at all."""
         if len(data) > MAX_FILE_BYTES:
-            raise ObjectTooLarge(f"it is larger than {MAX_FILE_BYTES // 1_000_000} MB")
+            raise ObjectTooLarge(
+                tr("it is larger than {limit} MB", limit=MAX_FILE_BYTES // 1000000)
+            )
         if b"\0" in data[:100] and b"BEGIN:" not in data[:100]:  # UTF-16
             data = decode_unlabelled(data).encode()
         sample = re.search(rb"[\x80-\xff]", data[:MAX_OBJECT_BYTES])
@@ -116,11 +120,11 @@ class CalendarFile:
                 file._add(number, line)
         file._close()
         if not file._is_calendar:
-            raise BadCalendarData("it is not an iCalendar file")
+            raise BadCalendarData(tr("it is not an iCalendar file"))
         if file._first.header.word("VERSION") == "1.0":
-            raise BadCalendarData("it has the old format vCalendar 1.0; export it as iCalendar")
+            raise BadCalendarData(tr("it has the old format vCalendar 1.0; export it as iCalendar"))
         if not file._has_ended:
-            file.notes.add(0, "the file may be cut off: END:VCALENDAR is missing")
+            file.notes.add(0, tr("the file may be cut off: END:VCALENDAR is missing"))
         return file
 
     @property
@@ -142,7 +146,7 @@ class CalendarFile:
             try:
                 groups = _separated(self._parts(raws))
             except BadObject as error:
-                yield Unreadable(self._describe(raws[0]), str(error), raws[0].numbers[0])
+                yield Unreadable(self._describe(raws[0]), message_of(error), raws[0].numbers[0])
                 continue
             zone = find_named_zone(source.header.text("X-WR-TIMEZONE"))
             async for parts in paced(self._environment, groups):
@@ -150,7 +154,7 @@ class CalendarFile:
                 try:
                     yield self._object(source, parts, zone)
                 except BadObject as error:
-                    yield Unreadable(describe(parts[0].component), str(error), self.line)
+                    yield Unreadable(describe(parts[0].component), message_of(error), self.line)
 
     def only_object(self, spare_uid: str) -> CalendarObject:
         """Return the one object that an app has sent, with the properties of its VCALENDAR.
@@ -158,14 +162,14 @@ class CalendarFile:
         It gets `spare_uid` if it has no UID. Raises BadObject.
         """
         if not self._groups:
-            raise UnsupportedComponent("it has no event, task or journal entry")
+            raise UnsupportedComponent(tr("it has no event, task or journal entry"))
         # Otherwise the app would replace its complete copy by the incomplete one.
         if self._has_lost_part or not self._has_ended:
-            raise BadCalendarData("it is cut off, or a part of it has no beginning")
+            raise BadCalendarData(tr("it is cut off, or a part of it has no beginning"))
         source, raws = next(iter(self._groups.values()))
         parts, *others = _separated(self._parts(raws), spare_uid)
         if others or len(self._groups) > 1:
-            raise NotOneObject("it has more than one event, task or journal entry")
+            raise NotOneObject(tr("it has more than one event, task or journal entry"))
         calendar = self._object(source, parts, None).calendar
         for each in source.header.properties:
             calendar.set(each)
@@ -189,7 +193,10 @@ class CalendarFile:
             if (word, kind) == (b"END", self._kind):
                 self._close()
         elif word == b"END" and kind != b"VCALENDAR":
-            self.notes.add(number, f"the {kind[:40].decode()} that ends here is left out")
+            self.notes.add(
+                number,
+                tr("the {component} that ends here is left out", component=kind[:40].decode()),
+            )
             self._has_lost_part |= kind in _PARTS
         elif not word:
             self._add_header(number, self._decode(line[:10_000]))
@@ -198,11 +205,13 @@ class CalendarFile:
         found, header = parse_line(line), self._source.header
         if found is None or found.name in ("BEGIN", "END", "UID", *_SINGLE_NAMES):
             if line.strip():
-                self.notes.add(number, "a line outside of the events is left out")
+                self.notes.add(number, tr("a line outside of the events is left out"))
         elif found.name in _HEADERS or len(header.properties) < _MAX_OTHER_HEADERS:
             header.set(found)
             if found.name == "X-WR-TIMEZONE" and found.value and not find_named_zone(found.text):
-                self.notes.add(number, f"the unknown time zone “{found.text[:60]}” is ignored")
+                self.notes.add(
+                    number, tr("the unknown time zone “{zone}” is ignored", zone=found.text[:60])
+                )
 
     def _is_in_alarm(self) -> bool:
         for line in reversed(self._lines[-100:]):
@@ -220,9 +229,16 @@ class CalendarFile:
             key = self._identity or hashlib.sha256(re.sub(rb"\nDTSTAMP.*", b"", text)).digest()
             self._groups.setdefault(key, (self._source, []))[1].append(raw)
             if len(self._groups) > MAX_FILE_OBJECTS:
-                raise ObjectTooLarge(f"it has more than {MAX_FILE_OBJECTS:,} events")
+                raise ObjectTooLarge(
+                    tr(
+                        "it has more than {limit} events",
+                        limit=Number(MAX_FILE_OBJECTS, has_commas=True),
+                    )
+                )
         elif self._kind:
-            self.notes.add(raw.numbers[0], f"a {self._kind.decode()} is left out")
+            self.notes.add(
+                raw.numbers[0], tr("a {component} is left out", component=self._kind.decode())
+            )
         self._lines, self._numbers, self._kind, self._identity = [], array("I"), b"", b""
 
     def _decode(self, line: bytes) -> str:
@@ -230,9 +246,16 @@ class CalendarFile:
 
     def _parts(self, raws: list[RawComponent]) -> list[FileComponent]:
         if sum(len(each.text) for each in raws) > MAX_OBJECT_BYTES:
-            raise ObjectTooLarge(f"it has more than {MAX_OBJECT_BYTES:,} bytes")
+            raise ObjectTooLarge(
+                tr(
+                    "it has more than {limit} bytes",
+                    limit=Number(MAX_OBJECT_BYTES, has_commas=True),
+                )
+            )
         if sum(len(each.numbers) - 1 for each in raws) > MAX_LINES:
-            raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
+            raise ObjectTooLarge(
+                tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
+            )
         return [FileComponent(each, self._codec, self.notes) for each in raws]
 
     def _object(
@@ -248,7 +271,7 @@ class CalendarFile:
         # Known zones get a short definition of ours. That of the file can list a century of changes.
         names = [x for x in used_zones(components) if x in source.zones and not find_named_zone(x)]
         if sum(len(source.zones[name].text) for name in names) > MAX_OBJECT_BYTES:
-            raise ObjectTooLarge("its time zones are too large")
+            raise ObjectTooLarge(tr("its time zones are too large"))
         # A zone is read for each of its events, but needs its notes only once.
         defined = [
             FileComponent(
@@ -288,11 +311,12 @@ async def read_sent(environment: Environment, data: bytes, spare_uid: str) -> Ca
 
 def describe(component: Component) -> str:
     """Return how a user finds an event in the program that it comes from."""
-    words = (component.text("SUMMARY") or component.text("UID") or "Untitled").split()
-    text = f"“{' '.join(words)[:80]}”"
+    words = (component.text("SUMMARY") or component.text("UID")).split()
+    title = " ".join(words)[:80] or tr("Untitled")
     with suppress(BadCalendarData):
-        text += f" of {parse_time(component.text('DTSTART')):%Y-%m-%d}"
-    return text
+        day = day_message(parse_time(component.text("DTSTART")))
+        return tr("“{title}” of {date}", title=title, date=day)
+    return tr("“{title}”", title=title)
 
 
 async def join_objects(
@@ -342,11 +366,18 @@ def _note_guesses(part: FileComponent, zones: Zones) -> None:
     first: dict[str, Property] = {}
     for line in part.component.properties:
         if line.name in _SINGLE_NAMES and first.setdefault(line.name, line) != line:
-            part.note(line, f"only the first {line.name} of an event counts")
+            part.note(line, tr("only the first {property} of an event counts", property=line.name))
         if line.name in TIME_NAMES and (name := line.parameter("TZID")):
             with suppress(BadCalendarData):  # `check` decides whether the line matters.
                 if zones.find(name) and (meant := str(zones.guessed.get(name, name))) != name:
-                    part.note(line, f"the undefined time zone “{name[:80]}” is read as {meant}")
+                    part.note(
+                        line,
+                        tr(
+                            "the undefined time zone “{name}” is read as {zone}",
+                            name=name[:80],
+                            zone=meant,
+                        ),
+                    )
 
 
 def _separated(parts: list[FileComponent], spare_uid: str = "") -> list[list[FileComponent]]:
@@ -363,13 +394,17 @@ def _separated(parts: list[FileComponent], spare_uid: str = "") -> list[list[Fil
         if sequence_of(x.component) == latest
     }
     for each in set(masters).difference(distinct.values()):
-        each.note(None, "a copy or an earlier version of another event is left out")
+        each.note(None, tr("a copy or an earlier version of another event is left out"))
     first, *others = [[each] for each in distinct.values()] or [[]]
     first += [each for each in parts if each.component.word("RECURRENCE-ID")]
     has_uid = first[0].component.text("UID").strip()
     for group in others if has_uid else [first, *others]:
-        cause = "with the UID of another" if has_uid else "without a UID"
-        group[0].note(None, f"an event {cause} gets one of its own")
+        group[0].note(
+            None,
+            tr("an event with the UID of another gets one of its own")
+            if has_uid
+            else tr("an event without a UID gets one of its own"),
+        )
         lines = [each for each in group[0].component.properties if each.name != "DTSTAMP"]
         uid = spare_uid or hashlib.sha256(Component("", lines).encode()).hexdigest()[:32]
         for each in group:

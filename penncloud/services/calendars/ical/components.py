@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from attrs import define, field
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.platform.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.formats.content_lines import folded, with_escaped_breaks
@@ -152,14 +153,16 @@ def parse_calendar(data: bytes) -> Component:
     try:
         text = unfold(data).decode("utf-8-sig")
     except UnicodeDecodeError:
-        raise BadCalendarData("it is not in UTF-8") from None
+        raise BadCalendarData(tr("it is not in UTF-8")) from None
     if CONTROLS.search(text):
-        raise BadCalendarData("it contains control characters")
+        raise BadCalendarData(tr("it contains control characters"))
     if text.count("\n") > MAX_LINES:
-        raise BadCalendarData(f"it has more than {MAX_LINES:,} lines")
+        raise BadCalendarData(
+            tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
+        )
     found = list(_components(text.split("\n")))
     if [each.name for each in found] != ["VCALENDAR"]:
-        raise BadCalendarData("it has to be one VCALENDAR")
+        raise BadCalendarData(tr("it has to be one VCALENDAR"))
     return found[0]
 
 
@@ -168,13 +171,13 @@ def _components(lines: Iterable[str]) -> Iterator[Component]:
     for line in lines:
         if (parsed := parse_line(line)) is None:
             if line.strip():
-                raise BadCalendarData(f"“{line[:60]}” is not a line of iCalendar")
+                raise BadCalendarData(tr("“{line}” is not a line of iCalendar", line=line[:60]))
         elif parsed.name == "BEGIN":
             stack.append(Component(parsed.value.strip().upper()))
             if len(stack) > _MAX_DEPTH:
-                raise BadCalendarData("its components are nested too deeply")
+                raise BadCalendarData(tr("its components are nested too deeply"))
         elif not stack:
-            raise BadCalendarData(f"“{line[:60]}” is outside of BEGIN and END")
+            raise BadCalendarData(tr("“{line}” is outside of BEGIN and END", line=line[:60]))
         elif parsed.name != "END":
             stack[-1].properties.append(parsed)
         elif parsed.value.strip().upper() != stack[-1].name:
@@ -185,7 +188,7 @@ def _components(lines: Iterable[str]) -> Iterator[Component]:
         else:
             yield stack.pop()
     if stack:
-        raise BadCalendarData(f"END:{stack[-1].name[:60]} is missing")
+        raise BadCalendarData(tr("END:{name} is missing", name=stack[-1].name[:60]))
 
 
 def clean_text(text: str) -> str:

@@ -10,6 +10,7 @@ from urllib.parse import unquote
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import (
     BadCalendarData,
     Component,
@@ -166,7 +167,7 @@ def _write_attendees(
         sum(comparable(x.address.strip()) != host for x in each) for each in (attendees, shown)
     )
     if guests > max(MAX_ATTENDEES, former):
-        raise BadEvent(f"an event can have at most {MAX_ATTENDEES} attendees")
+        raise BadEvent(tr("an event can have at most {limit} attendees", limit=MAX_ATTENDEES))
     before, wanted = (
         {comparable(x.address.strip()): x for x in each} for each in (shown, attendees)
     )
@@ -175,7 +176,9 @@ def _write_attendees(
     for key, attendee in wanted.items():
         if key not in before or attendee.role != before[key].role:
             if attendee.role not in ROLES:
-                raise BadEvent(f"“{attendee.role[:40]}” is not the role of an attendee")
+                raise BadEvent(
+                    tr("“{role}” is not the role of an attendee", role=attendee.role[:40])
+                )
             if key != host:
                 kept[key] = (lines.get(key) or _invited(attendee)).with_parameters(
                     role=attendee.role
@@ -198,7 +201,7 @@ def _invited(attendee: Attendee) -> Property:
         if not parse_address(address).domain or not address.isprintable():
             raise BadAddress(address)
     except BadAddress:
-        raise BadEvent(f"“{address[:100]}” is not a mail address") from None
+        raise BadEvent(tr("“{address}” is not a mail address", address=address[:100])) from None
     line = person_property("ATTENDEE", address, attendee.name)
     return line.with_parameters(partstat="NEEDS-ACTION", rsvp="TRUE")
 
@@ -217,7 +220,7 @@ def _alarm(component: Component) -> Alarm | None:
 
 def write_alarms(event: Component, alarms: Sequence[Alarm], user_address: str) -> None:
     if len(set(alarms)) > MAX_ALARMS:
-        raise BadEvent(f"an event can have at most {MAX_ALARMS} reminders")
+        raise BadEvent(tr("an event can have at most {limit} reminders", limit=MAX_ALARMS))
     present = alarms_of(event)
     event.children = [
         x for x in event.children if x.name != "VALARM" or _alarm(x) in (None, *alarms)
@@ -228,7 +231,7 @@ def write_alarms(event: Component, alarms: Sequence[Alarm], user_address: str) -
             "EMAIL",
         ):
             raise BadEvent(
-                "a reminder is a notification or a mail, at most four weeks before the event"
+                tr("a reminder is a notification or a mail, at most four weeks before the event")
             )
         properties = [
             Property("ACTION", alarm.action),

@@ -10,6 +10,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import (
     CONTROLS,
     Component,
@@ -140,6 +141,6 @@ def _repaired(lines: Iterable[tuple[int, str]], notes: ImportNotes) -> list[tupl
             elif found and found.name == "END" and names:
                 line = f"END:{names.pop()}"
                 if line.upper().split() != given.upper().split():
-                    notes.add(number, f"this is read as {line[:40]}")
+                    notes.add(number, tr("this is read as {text}", text=line[:40]))
             joined.append((number, pieces := [line]))
     return [(number, "".join(each)) for number, each in joined]

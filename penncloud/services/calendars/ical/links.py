@@ -9,6 +9,7 @@ from urllib.parse import unquote
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.collections.collections import BadObject
 
@@ -36,7 +37,7 @@ def write_attachments(event: Component, wanted: Sequence[Attachment], shown: Com
     """Add and remove web addresses as far as they differ from those of `shown`. Raises BadObject."""
     before, after = {x.url for x in attachments_of(shown)} - {""}, {x.url: x for x in wanted}
     if len(after) > max(MAX_ATTACHMENTS, len(before)):
-        raise BadObject(f"an event can have at most {MAX_ATTACHMENTS} attachments")
+        raise BadObject(tr("an event can have at most {limit} attachments", limit=MAX_ATTACHMENTS))
     removed, present = before - after.keys(), before | {x.url for x in attachments_of(event)}
     event.properties = [
         x for x in event.properties if x.name != "ATTACH" or _web_address(x) not in removed
@@ -102,5 +103,7 @@ def _is_web_address(text: str) -> bool:
 
 def _checked(url: str) -> str:
     if not _is_web_address(url):
-        raise BadObject(f"“{url[:100]}” is not an address that begins with https:// or http://")
+        raise BadObject(
+            tr("“{url}” is not an address that begins with https:// or http://", url=url[:100])
+        )
     return url

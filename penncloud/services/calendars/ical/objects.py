@@ -8,6 +8,7 @@ from functools import cached_property
 from math import inf
 from typing import Final
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
     BadCalendarData,
@@ -47,12 +48,14 @@ class CalendarObject:
         check_size(data)
         # Once it is stored, it has to pass `parse_calendar`, or its whole calendar could not be shown.
         if calendar and data.count(b"\n") > MAX_LINES and unfold(data).count(b"\n") > MAX_LINES:
-            raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
+            raise ObjectTooLarge(
+                tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
+            )
         self.data = data
         self.calendar = calendar or parse_calendar(data)
         self.components = [each for each in self.calendar.children if each.name in KINDS]
         if not self.components:
-            raise UnsupportedComponent("it has no event, task or journal entry")
+            raise UnsupportedComponent(tr("it has no event, task or journal entry"))
         self.kind = self.components[0].name
         self.uid = self.components[0].text("UID")
         self.zones = Zones(self.calendar)
@@ -84,11 +87,11 @@ class CalendarObject:
     def check(self) -> None:
         """Raise BadObject unless a calendar can store it."""
         if not self.uid.strip():
-            raise NotOneObject("it has no UID")
+            raise NotOneObject(tr("it has no UID"))
         if any((x.name, x.text("UID")) != (self.kind, self.uid) for x in self.components):
-            raise NotOneObject("its components have to be of one kind, and have the same UID")
+            raise NotOneObject(tr("its components have to be of one kind, and have the same UID"))
         if sum(each.get("RECURRENCE-ID") is None for each in self.components) > 1:
-            raise NotOneObject("two of its components have no RECURRENCE-ID")
+            raise NotOneObject(tr("two of its components have no RECURRENCE-ID"))
         _ = self.bounds
         self.zones.check()
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from attrs import define, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import BadCalendarData
 from penncloud.services.calendars.ical.times import (
     DAY_S,
@@ -56,7 +57,7 @@ class Budget:
     def spend(self, steps: int = 1) -> None:
         self.steps -= steps
         if self.steps < 0:
-            raise TooManyRepetitions("working out its repetitions would take too long")
+            raise TooManyRepetitions(tr("working out its repetitions would take too long"))
 
 
 @frozen
@@ -215,20 +216,22 @@ def parse_rule(text: str, start: Time) -> Rule:
     try:
         return _parse_rule(text, start)
     except (ValueError, BadCalendarData) as error:
-        raise BadCalendarData(f"the rule “{text[:100]}” cannot be used: {error}") from None
+        raise BadCalendarData(
+            tr("the rule “{text}” cannot be used: {error}", text=text[:100], error=error)
+        ) from None
 
 
 def _checked_parts(text: str) -> dict[str, str]:
     if len(text) > _MAX_CHARACTERS:
-        raise ValueError("it is too long")
+        raise ValueError(tr("it is too long"))
     parts = rule_parts(text)
     for name in parts:
         if name not in _RANGES and name not in _OTHER_PARTS and not name.startswith("X-"):
-            raise ValueError(f"{name[:20]} is unknown")
+            raise ValueError(tr("{part} is unknown", part=name[:20]))
     if parts.get("FREQ") not in _FREQUENCIES:
-        raise ValueError("FREQ is missing or unknown")
+        raise ValueError(tr("FREQ is missing or unknown"))
     if (parts.get("RSCALE", "GREGORIAN"), parts.get("SKIP", "OMIT")) != ("GREGORIAN", "OMIT"):
-        raise ValueError("RSCALE and SKIP are not supported")
+        raise ValueError(tr("RSCALE and SKIP are not supported"))
     return parts
 
 
@@ -238,7 +241,7 @@ def _parse_rule(text: str, start: Time) -> Rule:
     numbers = {name: _numbers(name, parts[name]) for name in _RANGES if parts.get(name)}
     if not isinstance(start, datetime):
         if frequency in _SECONDS:
-            raise ValueError("whole days repeat at most daily")
+            raise ValueError(tr("whole days repeat at most daily"))
         numbers = {x: numbers[x] for x in numbers if x not in ("BYHOUR", "BYMINUTE", "BYSECOND")}
     weekdays = {_weekday(each) for each in parts.get("BYDAY", "").split(",") if each}
     if frequency not in ("MONTHLY", "YEARLY"):
@@ -252,7 +255,7 @@ def _parse_rule(text: str, start: Time) -> Rule:
                 numbers.setdefault("BYMONTH", frozenset({local.month}))
     interval, count = _number(parts.get("INTERVAL") or "1"), _number(parts.get("COUNT") or "0")
     if interval < 1:
-        raise ValueError("INTERVAL has to be at least 1")
+        raise ValueError(tr("INTERVAL has to be at least 1"))
     until = _until(parse_time(parts["UNTIL"]), start) if parts.get("UNTIL") else None
     week_start = _weekday(parts.get("WKST") or "MO")[1]
     limit = count if count > 0 else None  # Some programs write -1 for no limit.
@@ -268,20 +271,20 @@ def _until(until: Time, start: Time) -> datetime:
 
 def _number(text: str) -> int:
     if not _NUMBER.fullmatch(text):
-        raise ValueError(f"“{text[:20]}” is not a number")
+        raise ValueError(tr("“{text}” is not a number", text=text[:20]))
     return int(text)
 
 
 def _numbers(name: str, text: str) -> frozenset[int]:
     found, (lowest, highest) = frozenset(map(_number, text.split(","))), _RANGES[name]
     if min(found) < lowest or max(found) > highest or (lowest < 0 and 0 in found):
-        raise ValueError(f"{name} is out of range")
+        raise ValueError(tr("{part} is out of range", part=name))
     return found
 
 
 def _weekday(text: str) -> tuple[int, int]:
     if (match := _WEEKDAY.fullmatch(text)) is None:
-        raise ValueError(f"“{text[:20]}” is not a day of the week")
+        raise ValueError(tr("“{text}” is not a day of the week", text=text[:20]))
     return int(match[1] or 0), WEEKDAYS.index(match[2])
 
 

@@ -18,6 +18,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import Number, tr
 from penncloud.services.calendars.ical.components import BadCalendarData, Component
 from penncloud.services.calendars.ical.rules import Budget, Rule, TooManyRepetitions, parse_rule
 from penncloud.services.calendars.ical.times import (
@@ -220,13 +221,15 @@ class Series:
             {x.value for x in master.all(name) if x.value.strip()} for name in ("RRULE", "EXRULE")
         ]
         if sum(map(len, rules)) > _MAX_RULES:
-            raise TooManyRepetitions(f"it has more than {_MAX_RULES} rules")
+            raise TooManyRepetitions(tr("it has more than {limit} rules", limit=_MAX_RULES))
         self.rules, self._exclusions = (
             [parse_rule(x, first.start) for x in sorted(each)] for each in rules
         )
         lists = master.all("RDATE") + master.all("EXDATE")
         if sum(each.value.count(",") + 1 for each in lists) > MAX_DATES:
-            raise TooManyRepetitions(f"it lists more than {MAX_DATES:,} dates")
+            raise TooManyRepetitions(
+                tr("it lists more than {limit} dates", limit=Number(MAX_DATES, has_commas=True))
+            )
         for source in lists:
             for text in filter(str.strip, source.value.split(",")):
                 begin, _, finish = text.partition("/")
@@ -341,7 +344,7 @@ def _last_time(rule: Rule, length_s: float, budget: Budget, *, is_dense: bool) -
     """Return a time after which a rule gives no other. Raises TooManyRepetitions."""
     if is_dense and rule.count is None and rule.until is None:
         raise TooManyRepetitions(
-            f"it repeats more than {MAX_TIMES_PER_DAY} times a day, without end"
+            tr("it repeats more than {limit} times a day, without end", limit=MAX_TIMES_PER_DAY)
         )
     if is_dense or rule.count is not None:
         return max(rule.between(EARLIEST, LATEST, budget), default=rule.start)
@@ -360,7 +363,7 @@ def _times(
     start = zones.time(begin) if begin else (end if is_task else None) or default
     if start is None:
         if component.name == "VEVENT":
-            raise BadCalendarData("the event has no start")
+            raise BadCalendarData(tr("the event has no start"))
         return None
     if end is None and (duration := component.get("DURATION")):
         length = parse_duration(duration.value)

@@ -11,6 +11,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, TypeAlias
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
 from penncloud.services.calendars.ical.times import (
     instant,
@@ -52,7 +53,7 @@ def repair_values(component: Component, file_zone: tzinfo | None, note: Note) ->
         elif line.value.strip():
             lines.append(_repaired(line, file_zone, note, repeats=repeats))
         else:
-            note(line, f"an empty {line.name} is left out")
+            note(line, tr("an empty {property} is left out", property=line.name))
     component.properties = lines
     for alarm in component.children:
         repair_values(alarm, None, note)
@@ -67,7 +68,9 @@ def _repaired(line: Property, file_zone: tzinfo | None, note: Note, *, repeats: 
     else:
         return _with_standard_times(line, file_zone, note, repeats=repeats)
     if value != line.value:
-        note(line, f"“{line.value[:80]}” is read as “{value[:80]}”")
+        note(
+            line, tr("“{written}” is read as “{value}”", written=line.value[:80], value=value[:80])
+        )
     return line._replace(value=value)
 
 
@@ -84,7 +87,7 @@ def _with_standard_times(
     values = [each for each in map(_odd_time, texts) if each]
     if len(values) < len(texts) or len({each.tzinfo is None for each in values}) > 1:
         return line
-    note(line, "a time in a form that iCalendar does not have is converted")
+    note(line, tr("a time in a form that iCalendar does not have is converted"))
     if first.tzinfo is None:
         return line._replace(value=",".join(map(time_text, values)))
     zone = find_named_zone(line.parameter("TZID")) or file_zone
@@ -137,18 +140,24 @@ def repair_end(component: Component, zones: Zones, title: str, note: Note) -> No
     if begin is None or finish is None or component.name != "VEVENT":
         return
     if length := component.get("DURATION"):
-        note(length, "a DURATION beside a DTEND is left out")
+        note(length, tr("a DURATION beside a DTEND is left out"))
         component.remove("DURATION")
     start, end = zones.time(begin), zones.time(finish)
     zone = zone_of(start) or zone_of(end) or UTC
     if instant(end, zone) < instant(start, zone):
         if meant := end_after_midnight(component, zones):
-            note(finish, f"{title} ends before its start, so its end is moved to the next day")
+            note(
+                finish,
+                tr(
+                    "{title} ends before its start, so its end is moved to the next day",
+                    title=title,
+                ),
+            )
             component.set(meant)
         else:
-            note(finish, f"{title} ends before its start, so the two are exchanged")
+            note(finish, tr("{title} ends before its start, so the two are exchanged", title=title))
             component.set(finish._replace(name="DTSTART"))
             component.set(begin._replace(name="DTEND"))
     elif start == end and not isinstance(start, datetime):
-        note(finish, "an event whose dates of start and end are the same lasts that day")
+        note(finish, tr("an event whose dates of start and end are the same lasts that day"))
         component.remove("DTEND")

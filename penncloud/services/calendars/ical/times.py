@@ -6,6 +6,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final, TypeAlias
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import BadCalendarData, Property
 
 # A whole day, a `datetime` in a zone, or a floating one, which is the same on the clock in every zone.
@@ -36,14 +37,14 @@ def parse_time(text: str, zone: tzinfo | None = None) -> Time:
         else:
             local = min(max(local, EARLIEST), LATEST)
             return local.replace(tzinfo=UTC if match[7] else zone) if match[4] else local.date()
-    raise BadCalendarData(f"“{text[:40]}” is not a date or time")
+    raise BadCalendarData(tr("“{text}” is not a date or time", text=text[:40]))
 
 
 def parse_duration(text: str) -> timedelta:
     """Raises BadCalendarData."""
     match = _DURATION.fullmatch(text.strip())
     if match is None:
-        raise BadCalendarData(f"“{text[:40]}” is not a duration")
+        raise BadCalendarData(tr("“{text}” is not a duration", text=text[:40]))
     weeks, days, hours, minutes, seconds = (int(each or 0) for each in match.groups()[1:])
     length = timedelta(weeks=weeks, days=days, hours=hours, minutes=minutes, seconds=seconds)
     return -length if match[1] == "-" else length

@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
 from penncloud.services.calendars.ical.rules import Budget, Rule, parse_rule
 from penncloud.services.calendars.ical.times import LATEST, Time, parse_time, wall_clock
@@ -40,7 +41,9 @@ class Zones:
     def check(self) -> None:
         """Raise BadObject if a zone of the times read so far is unknown, or would make queries fail."""
         if self._unknown:
-            raise BadCalendarData(f"the time zone “{min(self._unknown)[:60]}” is unknown")
+            raise BadCalendarData(
+                tr("the time zone “{unknown}” is unknown", unknown=min(self._unknown)[:60])
+            )
         Budget(self._budget.steps).spend(_YEARS_OF_A_QUERY * _MAX_YEARLY_STEPS)
 
     def find(self, name: str) -> tzinfo | None:
@@ -101,7 +104,7 @@ class _DefinedZone(tzinfo):
         ]
         self._years: dict[int, list[tuple[datetime, timedelta, timedelta]]] = {}
         if not self._observances:
-            raise BadCalendarData(f"the time zone “{name[:60]}” has no offsets")
+            raise BadCalendarData(tr("the time zone “{name}” has no offsets", name=name[:60]))
 
     @property
     def yearly_steps(self) -> int:
@@ -153,12 +156,12 @@ def _observance(component: Component) -> _Observance:
     first = start.replace(tzinfo=timezone(before))
     rules = [parse_rule(each.value, first) for each in component.all("RRULE")]
     if any(rule.frequency != "YEARLY" or rule.steps_per_day > 1 for rule in rules):
-        raise BadCalendarData("the rules of a time zone have to be yearly")
+        raise BadCalendarData(tr("the rules of a time zone have to be yearly"))
     return _Observance(before, after, dates, rules)
 
 
 def _offset(text: str) -> timedelta:
     if (match := _OFFSET.fullmatch(text.strip())) is None:
-        raise BadCalendarData(f"“{text[:20]}” is not the offset of a time zone")
+        raise BadCalendarData(tr("“{text}” is not the offset of a time zone", text=text[:20]))
     offset = timedelta(hours=int(match[2]), minutes=int(match[3]), seconds=int(match[4] or 0))
     return -offset if match[1] == "-" else offset

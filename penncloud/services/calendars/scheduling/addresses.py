@@ -7,6 +7,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import Locale
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.calendars.ical.fields import MAX_ATTENDEES
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -14,6 +15,7 @@ from penncloud.services.calendars.scheduling.participants import attendees
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
 from penncloud.services.cooperation import Post
 from penncloud.services.formats.addresses import comparable
+from penncloud.services.identity.locales import Locales
 
 AT_ONCE: Final = 16
 MAX_LISTED: Final = MAX_ATTENDEES + 1  # with the organizer
@@ -52,6 +54,7 @@ class Addresses:
     post: Post
     rooms: Rooms
     domain: str
+    _locales: Locales
 
     def main(self, user: str) -> str:
         return comparable(f"{user}@{self.domain}")
@@ -102,6 +105,14 @@ class Addresses:
             sorted(filter(self.post.is_local, listed))[:MAX_LISTED], organizer
         )
         return any(address in map(self.main, each.users) for each in routes.values())
+
+    async def locale_of(self, address: str, author: str) -> Locale:
+        """Return that of the one user whom an author reaches at an address, or else the cloud's."""
+        users, has_others, _ = await self.post.recipients(address, author)
+        locales = self._locales
+        return await (
+            locales.of(users[0]) if len(users) == 1 and not has_others else locales.default()
+        )
 
     async def speaks_for(self, owner: str, address: str) -> bool:
         """Return whether a user or group may organize events under an address."""

@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import NEUTRAL, Wording, as_sentence, speaking, tr, translate, trn
 from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
@@ -78,6 +79,11 @@ class Letter(msgspec.Struct):
     users: list[tuple[str, str]] = []
     rooms: list[tuple[str, str]] = []
     mailed: list[str] = []
+    when_wording: Wording | None = None
+
+    @property
+    def time(self) -> str:
+        return self.when_wording.message() if self.when_wording else self.when
 
     @property
     def copies(self) -> int:
@@ -188,7 +194,7 @@ class Dispatch:
                     user, message, "local", former=pending.former
                 )
             except (BadObject, QuotaExceeded, NoSuchCollection):
-                problems[address] = "the calendar has no space for it"
+                problems[address] = tr("the calendar has no space for it")
             else:
                 if effect.is_foreign:
                     taken.add(address)
@@ -200,7 +206,7 @@ class Dispatch:
         await gather_limited(AT_ONCE, (to_user(*each) for each in letter.users))
         for address, route in (await self._addresses.routes(sorted(taken), pending.actor)).items():
             if not route.is_hidden:  # The organizer may know who has that event.
-                problems[address] = "the calendar has another event with the same UID"
+                problems[address] = tr("the calendar has another event with the same UID")
         if letter.mailed:
             problems |= await self._mail(pending.actor, token, letter, message)
         return problems
@@ -221,7 +227,8 @@ class Dispatch:
             or (await self._common.notifications.settings(user)).browser_zone
         )
         start, end = map(parse_time, letter.times)
-        time = texts.time_span(start, end, zone) if zone else letter.when
+        span = texts.time_span(start, end, zone) if zone else letter.time
+        time, period = texts.notified_time(start, end, span)
         prefix = notification_prefix(message.uid)
         notification = Notification(
             prefix + _digest(token),
@@ -230,7 +237,7 @@ class Dispatch:
             time,
             event_url(copy.view, copy.item.name),
             actor,
-            period=texts.period_of(start, end, time.removesuffix(texts.REPEATING)),
+            period=period,
         )
         if letter.news != "answered":
             await self._common.notifications.clear(user, prefix, notification.key.__ne__)
@@ -252,8 +259,10 @@ class Dispatch:
         """Return the reasons by the addresses whose mail was refused."""
         event, problems = message.components[0], {}
         author = event.get("ATTENDEE" if letter.news == "answered" else "ORGANIZER")
-        subject = f"{texts.headline(letter.news, event)[0]} \N{EN DASH} {letter.when}"
-        text, lines = texts.mail_text(letter.news, event, letter.when), attendees(event)
+        lines, heading = attendees(event), texts.headline(letter.news, event)[0]
+        with speaking(await self._common.locales.default()):  # Users get notifications instead.
+            subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"
+            text = texts.mail_text(letter.news, event, letter.time)
         async for address in paced(self._common.environment, letter.mailed):
             problem = await self._addresses.post.send(
                 actor,
@@ -281,8 +290,10 @@ class Dispatch:
         async def is_due() -> bool:
             return bool(await self._row(owner).read(_PENDING[key]))
 
-        zone = (await self._common.people.get(pending.actor)).zone
-        refusals = await self._addresses.rooms.book(room, message, zone, is_due, pending.former)
+        actor = await self._common.people.get(pending.actor)
+        refusals = await self._addresses.rooms.book(
+            room, message, actor.zone, is_due, pending.former
+        )
         if refusals is None:
             return
         draft, answers, news = draft_of(message), [], ""
@@ -292,15 +303,17 @@ class Dispatch:
                 news = news or reason
             answers.append((each, "DECLINED" if reason else "ACCEPTED"))
         answer = draft_of(reply(draft, answers, [address], stamp_of(message.components[0])))
-        for event, (each, _) in zip(answer.components, answers, strict=True):
-            set_attendees(
-                event, [address], **{COMMENT: refusals.get("") or refusals.get(each.key, "")}
-            )
+        with speaking(await self._common.locales.of(actor) if refusals else NEUTRAL):
+            for event, (each, _) in zip(answer.components, answers, strict=True):
+                comment = translate(refusals.get("") or refusals.get(each.key, ""))
+                set_attendees(event, [address], **{COMMENT: comment})
         view = await self._calendars.as_owner(owner, pending.calendar)
         await self._reception.record_answer(view, pending.name, answer, address)
         if news:
             name = label_of(answer.components[0].get("ATTENDEE"))
-            title = f"{name} is not free for “{texts.title_of(message.main)}”"
+            title = tr(
+                "{room} is not free for “{title}”", room=name, title=texts.title_of(message.main)
+            )
             await self._tell_actor(owner, _token(key) + room, pending, title, news)
 
     async def _report(
@@ -311,11 +324,17 @@ class Dispatch:
             view = await self._calendars.as_owner(owner, pending.calendar)
             await _mark_failed(view, pending.name, problems)
         address, reason = next(iter(problems.items()))
-        more = f" and {len(problems) - 1} more" if len(problems) > 1 else ""
-        title = f"“{texts.title_of(message.components[0])}” has not reached {address}{more}"
-        await self._tell_actor(
-            owner, _token(key), pending, title, f"{reason[0].upper()}{reason[1:]}."
-        )
+        name = texts.title_of(message.components[0])
+        title = tr("“{title}” has not reached {address}", title=name, address=address)
+        if more := len(problems) - 1:
+            title = trn(
+                "“{title}” has not reached {address} and {count} more",
+                "“{title}” has not reached {address} and {count} more",
+                more,
+                title=name,
+                address=address,
+            )
+        await self._tell_actor(owner, _token(key), pending, title, as_sentence(reason))
 
     async def _tell_actor(
         self, owner: str, cause: str, pending: Pending, title: str, text: str

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.busy import UNNAMED, is_unnamed_and_open
 from penncloud.services.calendars.ical.components import (
     Component,
@@ -181,12 +182,12 @@ def _check_cost(stored: CalendarObject, message: CalendarObject) -> None:
     """Refuse a message before it copies the master for many occurrences, or visits all overrides often."""
     lines = [each.get("RECURRENCE-ID") for each in message.components]
     if sum(line is None or bool(line.parameter("RANGE")) for line in lines) > _MAX_RANGES:
-        raise BadObject("it changes the whole series too often")
+        raise BadObject(tr("it changes the whole series too often"))
     positions = [stored.series.position(message.zones.time(line)) for line in lines if line]
     if added := sum(each not in stored.series.overrides for each in positions):
         largest = max(len(each.encode()) for each in stored.components)
         if added * largest > MAX_OBJECT_BYTES:
-            raise ObjectTooLarge("it changes too many occurrences at once")
+            raise ObjectTooLarge(tr("it changes too many occurrences at once"))
 
 
 def _is_later_reply(state: dict[str, str], known: Property) -> bool:

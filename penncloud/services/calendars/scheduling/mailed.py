@@ -10,6 +10,7 @@ from typing import Final, Literal
 from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.busy import busy_kind
 from penncloud.services.calendars.calendars import Calendars
@@ -84,7 +85,7 @@ class MailedEvents:
         try:
             return await self._review(user, read_message(text), comparable(sender), zone)
         except BadObject as error:
-            return Review("unreadable", text=str(error))
+            return Review("unreadable", text=message_of(error))
 
     async def confirm(
         self, user: str, text: str, sender: str, answer: Answer | None = None
@@ -102,7 +103,7 @@ class MailedEvents:
             return
         effect = await reception.receive(user, message, "confirmed", comparable(sender))
         if effect.is_foreign:
-            raise NotAllowed("your calendar has this event with another organizer")
+            raise NotAllowed(tr("your calendar has this event with another organizer"))
         if answer and effect.stored and method_of(message) == "REQUEST":
             view, item = effect.stored.view, effect.stored.item
             found = counterpart(item.content, written(message)[0].recurrence_id)
@@ -114,7 +115,7 @@ class MailedEvents:
         """Accept or decline a proposed time, also of an unproven sender. Raises as `CalendarView.put`."""
         message = read_message(text)
         if (copy := await self._countered(user, message)) is None:
-            raise NoSuchObject("this message proposes no time for an event of yours")
+            raise NoSuchObject(tr("this message proposes no time for an event of yours"))
         mailed = read_proposals(copy.item.content, message, comparable(sender))
         await self._scheduling.proposals.decide(copy, proposal_id, accepts=accepts, mailed=mailed)
 

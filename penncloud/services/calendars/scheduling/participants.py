@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.busy import UNNAMED
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.fields import written_address
@@ -33,8 +34,8 @@ _BOOKKEEPING: Final = (
 # Searching is much faster than rewriting, and each copy of a meeting has the lines of all attendees.
 _HAS_BOOKKEEPING: Final = re.compile(f";(?:{'|'.join(_BOOKKEEPING)})=", re.IGNORECASE)
 _PROBLEMS: Final = {
-    UNKNOWN: "This address does not exist, or you cannot write to it.",
-    FAILED: "The invitation could not be delivered.",
+    UNKNOWN: tr("This address does not exist, or you cannot write to it."),
+    FAILED: tr("The invitation could not be delivered."),
 }
 
 

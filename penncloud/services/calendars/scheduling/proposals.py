@@ -9,6 +9,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.fields import EventFields
@@ -82,7 +83,7 @@ class Proposals:
         if state == ("accepted" if accepts else "declined"):
             return
         if proposal is None or state not in ("open", "unconfirmed"):
-            raise ObjectChanged("this proposal is out of date")
+            raise ObjectChanged(tr("this proposal is out of date"))
         if accepts:
             start, end = map(parse_time, proposal.times)
             await self._editor.update(
@@ -105,14 +106,20 @@ class Proposals:
             sender = self._addresses.main(user)
         title = title_of(found.component)
         message = declined_counter(item.content, found, proposal.address, self._environment.now())
+        with speaking(await self._addresses.locale_of(proposal.address, user)):
+            subject = translate(tr("New time declined: {title}", title=title))
+            news = translate(
+                tr("Your proposal was declined, and “{title}” keeps its time.", title=title)
+            )
+            time = translate(tr("When: {time}", time=when(found)))
         problem = await self._addresses.post.send(
             user,
             f"proposal/{item.uid}/{proposal.id}",
             NamedAddress("", sender),
             NamedAddress("", proposal.address),
-            subject=f"New time declined: {title}",
-            text=f"Your proposal was declined, and “{title}” keeps its time.\n\nWhen: {when(found)}\n",
+            subject=subject,
+            text=f"{news}\n\n{time}\n",
             calendar=("DECLINECOUNTER", message.data),
         )
         if problem:
-            raise NotAllowed(f"the answer cannot be sent: {problem}")
+            raise NotAllowed(tr("the answer cannot be sent: {problem}", problem=problem))

@@ -16,6 +16,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Manage
@@ -85,7 +86,7 @@ class Rooms:
     async def calendar(self, name: str) -> CalendarView[Manage]:
         """Raises NoSuchCollection."""
         if name == DEFAULT or not is_valid_name(name):
-            raise NoSuchCollection(f"“{name[:100]}” does not exist")
+            raise NoSuchCollection(tr("“{name}” does not exist", name=name[:100]))
         return await self._calendars.as_owner(ROOMS, name)
 
     async def put(
@@ -101,8 +102,11 @@ class Rooms:
         """Create a room, or change what is given. Raises BadCollection."""
         if name == DEFAULT or not is_valid_name(name):
             raise BadCollection(
-                "a short name begins with a letter, has up to 32 lowercase letters, digits,"
-                f" “.”, “_” and “-”, and is not “{DEFAULT}”"
+                tr(
+                    "a short name begins with a letter, has up to 32 lowercase letters, digits, “.”, “_” "
+                    "and “-”, and is not “{default}”",
+                    default=DEFAULT,
+                )
             )
         properties = {_KIND: kind} if kind else {}
         view = None
@@ -163,7 +167,7 @@ class Rooms:
         if not await is_due():
             return None
         if stored and organizer_of(stored.content) not in (organizer_of(message), former):
-            return {"": "Somebody else has booked it for an event with the same UID."}
+            return {"": tr("Somebody else has booked it for an event with the same UID.")}
         if stored and stamp_of(stored.content.main) > stamp_of(message.components[0]):
             return None
         is_request = method_of(message) == "REQUEST"
@@ -185,12 +189,12 @@ class Rooms:
             found = islice(message.occurrences(start_s, end_s, zone), MAX_CHECKED_OCCURRENCES + 1)
             wanted = [each async for each in paced(environment, found)]
             if len(wanted) > MAX_CHECKED_OCCURRENCES:
-                return {"": "The event repeats too often."}
+                return {"": tr("The event repeats too often.")}
             wanted += [x for x in message.series.overrides.values() if x.span(zone)[0] >= end_s]
             last_s = max((each.span(zone)[1] for each in wanted), default=start_s)
             booked = await view.occurrences(start_s, last_s, zone)
         except TooManyRepetitions:
-            return {"": "There are too many bookings to compare. Let the event end sooner."}
+            return {"": tr("There are too many bookings to compare. Let the event end sooner.")}
         others = [
             each
             for each in booked
@@ -210,7 +214,7 @@ class Rooms:
                     # UTC stands for a profile without a zone.
                     shown = (zone_of(each.start) or zone) if zone is UTC else zone
                     time = time_span(other.occurrence.start, other.occurrence.end, shown)
-                    refusals[key] = f"{holder} has booked it for {time}."
+                    refusals[key] = tr("{name} has booked it for {time}.", name=holder, time=time)
         return refusals
 
     def _room(self, collection: Collection) -> Room:

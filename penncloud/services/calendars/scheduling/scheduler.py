@@ -10,6 +10,7 @@ from typing import Final
 from attrs import evolve
 from twisted.logger import Logger
 
+from penncloud.platform.i18n import Number, tr, wording_of
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import Calendars
@@ -104,7 +105,7 @@ class Scheduling:
         self._common = common
         self._calendars = calendars
         self.rooms = Rooms(common, calendars)
-        self.addresses = Addresses(post, self.rooms, common.cluster.domain)
+        self.addresses = Addresses(post, self.rooms, common.cluster.domain, common.locales)
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
         self.proposals = Proposals(common.environment, self.addresses, Editor(common))
@@ -119,11 +120,11 @@ class Scheduling:
         events = draft.components
         if key:
             if (occurrence := draft.series.find(parse_time(key))) is None:
-                raise NoSuchObject("the event does not take place at this time")
+                raise NoSuchObject(tr("the event does not take place at this time"))
             events = [own_component(draft, occurrence)]
         own = await self.addresses.own(view.owner, draft)
         if not any(find_attendee(each, own) for each in events):
-            raise NotAllowed("you are not invited to this event")
+            raise NotAllowed(tr("you are not invited to this event"))
         if answer != "DECLINED":
             await self._add_default_reminder(view, events, own)
         for event in events:
@@ -331,7 +332,7 @@ class Scheduling:
                 groups[group] = list(map(_letter, messages))
                 size += sum(len(each.data) for each in groups[group])
                 if size > MAX_PENDING_BYTES:
-                    raise TooManyAttendees("the event is too large to be sent to its attendees")
+                    raise TooManyAttendees(tr("the event is too large to be sent to its attendees"))
             for letter in groups[group]:
                 _address_to(letter, address, route)
                 if letter.news != "refreshed" and not route.is_hidden:
@@ -368,7 +369,12 @@ class Scheduling:
                 await self._describe(event, routes, before)
                 # A short line with a group becomes hundreds, in each changed occurrence.
                 if (lines := lines + len(event.properties)) > MAX_LINES:
-                    raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
+                    raise ObjectTooLarge(
+                        tr(
+                            "it has more than {limit} lines",
+                            limit=Number(MAX_LINES, has_commas=True),
+                        )
+                    )
         if draft:
             added = [routes[address] for address in listed if address not in before]
             _check_number(self._unlisted_members(draft, added) - {host})
@@ -438,7 +444,9 @@ class Scheduling:
 
 def _check_number(guests: Collection[str]) -> None:
     if len(guests) > MAX_ATTENDEES:
-        raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
+        raise TooManyAttendees(
+            tr("an event can have at most {limit} attendees", limit=MAX_ATTENDEES)
+        )
 
 
 def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
@@ -505,7 +513,10 @@ def _keys_of(addresses: Iterable[str], invited: Mapping[str, frozenset[str]]) ->
 def _letter(message: outgoing.Message) -> Letter:
     about = message.about
     times = time_text(about.start), time_text(about.end)
-    return Letter(message.news, message.content.data, times, texts.when(about))
+    when = texts.when(about)
+    return Letter(
+        message.news, message.content.data, times, str(when), when_wording=wording_of(when)
+    )
 
 
 def _address_to(letter: Letter, address: str, route: Route) -> None:

@@ -5,30 +5,22 @@ from __future__ import annotations
 from datetime import datetime, timedelta, tzinfo
 from typing import Final
 
+from penncloud.platform.i18n import Listed, tr, translate, trc
 from penncloud.services.base.notifications import Period
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.links import attachments_of
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, instant, later, zone_of
 from penncloud.services.calendars.scheduling.participants import answer_of, label_of
-from penncloud.services.formats.times import period_text, weekday_text
+from penncloud.services.formats.times import day_message, period_message, weekday_text
 
-_OF_ORGANIZER: Final = {
-    "invited": ("Invitation", "has invited you to"),
-    "changed": ("Updated invitation", "has changed"),
-    "cancelled": ("Canceled", "has canceled"),
-}
-_OF_ATTENDEE: Final = {
-    "ACCEPTED": ("Accepted", "has accepted"),
-    "TENTATIVE": ("Tentative", "may attend"),
-    "DECLINED": ("Declined", "has declined"),
-}
-REPEATING: Final = ", repeating"
+NO_TITLE: Final = tr("(no title)")
+_REPEATING: Final = ", repeating"
 _MAX_TITLE_CHARACTERS: Final = 150
 
 
 def title_of(event: Component) -> str:
-    return " ".join(event.text("SUMMARY").split())[:_MAX_TITLE_CHARACTERS] or "(no title)"
+    return " ".join(event.text("SUMMARY").split())[:_MAX_TITLE_CHARACTERS] or NO_TITLE
 
 
 def time_span(start: Time, end: Time, zone: tzinfo | None = None) -> str:
@@ -36,38 +28,78 @@ def time_span(start: Time, end: Time, zone: tzinfo | None = None) -> str:
     if not isinstance(start, datetime) or not isinstance(end, datetime):
         last = later(end, timedelta(days=-1))
         days = (start,) if last <= start else (start, last)
-        return " \N{EN DASH} ".join(map(weekday_text, days))
+        return Listed.of((day_message(x, "yMMMEd", weekday_text(x)) for x in days), " \N{EN DASH} ")
     if start.tzinfo is not None:
         start, end = (each.astimezone(zone or start.tzinfo) for each in (start, end))
-    return period_text(start, end) + (f" ({zone_of(start)})" if zone_of(start) else "")
+    period = period_message(start, end)
+    return Listed.of((period, f"({zone_of(start)})"), " ") if zone_of(start) else period
 
 
 def period_of(start: Time, end: Time, written: str) -> Period | None:
     """Return None for whole days and floating times, which are the same in every zone."""
-    return Period(int(instant(start)), int(instant(end)), written) if zone_of(start) else None
+    return Period(int(instant(start)), int(instant(end)), str(written)) if zone_of(start) else None
 
 
 def when(about: Occurrence, zone: tzinfo | None = None) -> str:
     repeats = about.recurrence_id is None and about.component.get("RRULE")
-    return time_span(about.start, about.end, zone) + (REPEATING if repeats else "")
+    time = time_span(about.start, about.end, zone)
+    return tr("{time}, repeating", time=time) if repeats else time
+
+
+def notified_time(start: Time, end: Time, time: str) -> tuple[str, Period | None]:
+    """Return the text and the period of a notification for a result of `when` or `time_span`."""
+    period = period_of(start, end, time.removesuffix(_REPEATING))
+    if period is None:
+        return time, None
+    return (
+        period.written if period.written == time else tr("{time}, repeating", time=period.written)
+    ), period
 
 
 def headline(news: str, event: Component) -> tuple[str, str]:
     """Return a subject and a sentence for the first component of a message."""
     author = event.get("ATTENDEE" if news == "answered" else "ORGANIZER")
-    if news == "answered" and author:
-        word, verb = _OF_ATTENDEE.get(answer_of(author), ("Reply", "has not decided on"))
-    else:
-        word, verb = _OF_ORGANIZER[news]
-    return f"{word}: {title_of(event)}", f"{label_of(author)} {verb} “{title_of(event)}”"
+    name, title = label_of(author), title_of(event)
+    match answer_of(author) if news == "answered" and author else news:
+        case "invited":
+            subject = tr("Invitation: {title}", title=title)
+            sentence = tr("{name} has invited you to “{title}”", name=name, title=title)
+        case "changed":
+            subject = tr("Updated invitation: {title}", title=title)
+            sentence = tr("{name} has changed “{title}”", name=name, title=title)
+        case "cancelled":
+            subject = tr("Canceled: {title}", title=title)
+            sentence = tr("{name} has canceled “{title}”", name=name, title=title)
+        case "ACCEPTED":
+            subject = tr("Accepted: {title}", title=title)
+            sentence = tr("{name} has accepted “{title}”", name=name, title=title)
+        case "TENTATIVE":
+            subject = tr("Tentative: {title}", title=title)
+            sentence = tr("{name} may attend “{title}”", name=name, title=title)
+        case "DECLINED":
+            subject = tr("Declined: {title}", title=title)
+            sentence = tr("{name} has declined “{title}”", name=name, title=title)
+        case _:
+            subject = tr("Reply: {title}", title=title)
+            sentence = tr("{name} has not decided on “{title}”", name=name, title=title)
+    return subject, sentence
 
 
 def mail_text(news: str, event: Component, time: str) -> str:
-    lines = [headline(news, event)[1] + ".", "", f"When: {time}"]
+    """Return the text in the reader's language."""
+    lines: list[str] = [
+        Listed.of((headline(news, event)[1], trc("the end of a sentence", ".")), ""),
+        "",
+        tr("When: {time}", time=time),
+    ]
     if place := event.text("LOCATION"):
-        lines.append(f"Where: {place}")
+        lines.append(tr("Where: {place}", place=place))
     if news in ("invited", "changed"):
-        lines += [f"Attachment: {x.name} <{x.url}>" for x in attachments_of(event) if x.url]
-        lines.append("Who: " + ", ".join(map(label_of, event.all("ATTENDEE"))))
+        lines += [
+            tr("Attachment: {name} {link}", name=x.name, link=f"<{x.url}>")
+            for x in attachments_of(event)
+            if x.url
+        ]
+        lines.append(tr("Who: {names}", names=", ".join(map(label_of, event.all("ATTENDEE")))))
         lines += ["", event.text("DESCRIPTION")]
-    return "\n".join(lines).strip() + "\n"
+    return "\n".join(map(translate, lines)).strip() + "\n"

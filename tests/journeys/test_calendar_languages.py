@@ -1,0 +1,32 @@
+"""The calendar in another region, from right to left, and with an input method."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from penncloud.platform.i18n.catalogues import PSEUDO
+from tests.journeys.test_calendar_planning import WEEK, CalendarCase
+
+
+class LanguageJourney(CalendarCase):
+    def test_grid_and_keys_follow_the_locale_of_the_page(self):
+        visitor = self.new_user("lena.locale")
+        page = visitor.page
+        self.store(visitor, "Call", "DTSTART:20370304T100000", "DURATION:PT1H")
+        page.set_extra_http_headers({"Accept-Language": "de"})
+        page.goto(self.origin(visitor) + WEEK)
+        expect(page.locator("#period")).to_contain_text("8. März 2037")
+        expect(page.locator("#small-month th").first).to_have_attribute("abbr", "Montag")
+
+        page.set_extra_http_headers({"Accept-Language": PSEUDO})
+        page.reload()
+        expect(page.locator("#grid")).to_contain_text("⟦all day")
+        page.get_by_role("button", name="Call").press("Shift+ArrowLeft")
+        self.wait_until_stored(visitor, "DTSTART:20370305T100000")
+
+        page.keyboard.type("sc")
+        field = page.locator("#task-name")
+        field.dispatch_event("keydown", {"key": "Escape", "isComposing": True})
+        expect(field).to_be_focused()
+        field.press("Escape")
+        expect(field).not_to_be_focused()
