@@ -72,8 +72,8 @@ class Toolbar {
   }
 
   placeMenu() {
-    const { left, bottom } = this.menu.previousElementSibling.getBoundingClientRect();
-    this.menu.style.setProperty("--left", `${left}px`);
+    const { left, right, bottom } = this.menu.previousElementSibling.getBoundingClientRect();
+    this.menu.style.setProperty("--offset", `${document.dir === "rtl" ? innerWidth - right : left}px`);
     this.menu.style.setProperty("--top", `${bottom}px`);
   }
 
