@@ -15,6 +15,7 @@ import idna
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 
 # More than the 256 bytes of RFC 5321 4.5.3.1.3: return paths that name the recipient (VERP, SRS) are long.
 MAX_ADDRESS_BYTES = 1000
@@ -78,23 +79,23 @@ class NamedAddress:
 def parse_address(text: str) -> Address:
     """Return the address `local@domain` of an envelope, given without angle brackets. Raises BadAddress."""
     if text.startswith("@"):
-        raise BadAddress("source routes are not accepted")
+        raise BadAddress(tr("source routes are not accepted"))
     quoted = _QUOTED.match(text)
     if quoted:
         local, rest = re.sub(r"\\(.)", r"\1", quoted.group(1)), text[quoted.end() :]
         if rest[:1] != "@":
-            raise BadAddress("an address needs a domain, as in name@example.org")
+            raise BadAddress(tr("an address needs a domain, as in name@example.org"))
         domain = rest[1:]
     else:
         local, at, domain = text.rpartition("@")
         if not at:
-            raise BadAddress("an address needs a domain, as in name@example.org")
+            raise BadAddress(tr("an address needs a domain, as in name@example.org"))
         if not local or _NOT_LOCAL.search(local):
-            raise BadAddress("the part before the @ is not valid")
+            raise BadAddress(tr("the part before the @ is not valid"))
     if not (_DOMAIN.fullmatch(domain) or _LITERAL.fullmatch(domain)):
-        raise BadAddress("the part after the @ is not a valid domain")
+        raise BadAddress(tr("the part after the @ is not a valid domain"))
     if len(domain.encode()) > MAX_DOMAIN_BYTES or len(text.encode()) > MAX_ADDRESS_BYTES:
-        raise BadAddress("the address is too long")
+        raise BadAddress(tr("the address is too long"))
     return Address(local, lower_domain(domain))
 
 
@@ -124,7 +125,7 @@ def ascii_domain(domain: str) -> str:
         mapped = idna.uts46_remap(domain, std3_rules=False)
         labels = [_ascii_label(label) for label in mapped.removesuffix(".").split(".")]
     except ValueError as error:
-        raise BadAddress("the domain is not a valid international name") from error
+        raise BadAddress(tr("the domain is not a valid international name")) from error
     return ".".join(labels) + ("." if mapped.endswith(".") else "")
 
 

@@ -24,6 +24,7 @@ from typing import IO, Final, Self
 
 from attrs import Factory, define, evolve, frozen
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.formats.compression import decompress, peek
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped, Unreadable
 
@@ -90,7 +91,7 @@ class Trees:
                 elif not stat.S_ISDIR(status.st_mode) or identity in parents:
                     continue  # A socket, or a link to a directory that is being read.
                 elif len(parents) > _MAX_DEPTH:
-                    problem = f"it is within more than {_MAX_DEPTH} directories"
+                    problem = tr("it is within more than {limit} directories", limit=_MAX_DEPTH)
                     self.skipped.append(Skipped(inner, problem))
                 else:
                     directory.directories[name] = self._scan(inner, (*parents, identity))
@@ -103,7 +104,9 @@ class Trees:
         try:
             archive = zipfile.ZipFile(self._seekable(file))
         except (*_ZIP_ERRORS, NotImplementedError):
-            problem = "the zip archive is damaged or incomplete: its list of files is unreadable"
+            problem = tr(
+                "the zip archive is damaged or incomplete: its list of files is unreadable"
+            )
             self.skipped.append(Skipped(file.position, problem))
             return root
         for member in archive.infolist():
@@ -129,19 +132,23 @@ class Trees:
                     start = posixpath.dirname(name) if member.issym() else ""
                     links[name] = posixpath.normpath(posixpath.join(start, member.linkname))
                 elif member.issparse():
-                    problem = "it is stored as a sparse file; unpack the archive first"
+                    problem = tr("it is stored as a sparse file; unpack the archive first")
                     self.skipped.append(Skipped(f"{root.position}/{name}", problem))
                 elif member.isfile():
                     read = partial(_read_range, data, member.offset_data, member.size)
                     files[name] = File(name, "", member.size, member.mtime, read)
         except (tarfile.TarError, OSError, ValueError) as error:
-            self.skipped.append(Skipped(file.position, f"the tar archive is damaged: {error}"))
+            self.skipped.append(
+                Skipped(file.position, tr("the tar archive is damaged: {error}", error=error))
+            )
         # Dovecot copies a message to another folder with a hard link.
         for name, target in links.items():
             if target in files:
                 files[name] = evolve(files[target], name=name)
             elif not any(each.startswith(f"{target}/") for each in files):
-                problem = f"it is a link to {target}, which is not a file of the archive"
+                problem = tr(
+                    "it is a link to {target}, which is not a file of the archive", target=target
+                )
                 self.skipped.append(Skipped(f"{root.position}/{name}", problem))
         for each in files.values():
             self._add(root, each)
@@ -181,11 +188,14 @@ class Trees:
             for piece in pieces:
                 if shutil.disk_usage(directory).free < _KEEP_FREE_BYTES:
                     raise Unreadable(
-                        f"{directory} has no space for a temporary copy; set TMPDIR to another directory"
+                        tr(
+                            "{directory} has no space for a temporary copy; set TMPDIR to another directory",
+                            directory=directory,
+                        )
                     )
                 copy.write(piece)
         except Unreadable as error:
-            self.skipped.append(Skipped(position, str(error)))
+            self.skipped.append(Skipped(position, message_of(error)))
         copy.seek(0)
         return copy
 
@@ -214,7 +224,7 @@ def _read_disk_file(path: str) -> Iterator[bytes]:
             while piece := file.read(PIECE_BYTES):
                 yield piece
     except OSError as error:
-        raise Unreadable(f"cannot read the file: {error.strerror}") from error
+        raise Unreadable(tr("cannot read the file: {reason}", reason=error.strerror)) from error
 
 
 def _read_range(file: IO[bytes], start: int, size: int) -> Iterator[bytes]:
@@ -223,24 +233,28 @@ def _read_range(file: IO[bytes], start: int, size: int) -> Iterator[bytes]:
         try:
             piece = os.pread(file.fileno(), min(PIECE_BYTES, end - at), at)
         except OSError as error:
-            raise Unreadable(f"cannot read the archive: {error.strerror}") from error
+            raise Unreadable(
+                tr("cannot read the archive: {reason}", reason=error.strerror)
+            ) from error
         if not piece:
-            raise Unreadable("the archive ends within this file")
+            raise Unreadable(tr("the archive ends within this file"))
         at += len(piece)
         yield piece
 
 
 def _read_zip_member(archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> Iterator[bytes]:
     if member.flag_bits & _ZIP_ENCRYPTED:
-        raise Unreadable("the file is encrypted; unpack the archive with its password first")
+        raise Unreadable(tr("the file is encrypted; unpack the archive with its password first"))
     try:
         with archive.open(member) as file:
             while piece := file.read(PIECE_BYTES):
                 yield piece
     except NotImplementedError as error:
-        raise Unreadable("its compression method is unknown; unpack the archive first") from error
+        raise Unreadable(
+            tr("its compression method is unknown; unpack the archive first")
+        ) from error
     except _ZIP_ERRORS as error:
-        raise Unreadable(f"the zip archive is damaged: {error}") from error
+        raise Unreadable(tr("the zip archive is damaged: {error}", error=error)) from error
 
 
 def _zip_name(member: zipfile.ZipInfo) -> str:

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import zstandard
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.sources import PIECE_BYTES, Unreadable
 
 # Web servers compress the compressed archives of Mailman once more.
@@ -26,7 +27,7 @@ _MAX_XZ_MEMORY_BYTES: Final = 256 * 1024 * 1024
 _ZSTD_INPUT_BYTES: Final = 128
 _DOVECOT_LZ4: Final = b"Dovecot-LZ4\r*\x9b\xc5"
 _MAX_LZ4_BLOCK_BYTES: Final = 1024 * 1024
-_CUT_OFF: Final = "the compressed file is damaged: its end is missing"
+_CUT_OFF: Final = tr("the compressed file is damaged: its end is missing")
 
 
 def peek(pieces: Iterator[bytes], size: int) -> tuple[bytes, Iterator[bytes]]:
@@ -77,7 +78,9 @@ def _streams(pieces: Iterator[bytes], create: Callable[[], Any]) -> Iterator[byt
                 zstandard.ZstdError,
                 RuntimeError,
             ) as error:
-                raise Unreadable(f"the compressed file is damaged: {error}") from error
+                raise Unreadable(
+                    tr("the compressed file is damaged: {error}", error=error)
+                ) from error
             yield output
             if stream.eof:
                 data, stream = stream.unused_data or b"", None
@@ -110,7 +113,7 @@ def _lz4(module: str) -> Any:
     try:
         return import_module(f"lz4.{module}")
     except ModuleNotFoundError as error:
-        raise Unreadable("reading LZ4 needs another package: pip install lz4") from error
+        raise Unreadable(tr("reading LZ4 needs another package: pip install lz4")) from error
 
 
 def _dovecot_lz4(pieces: Iterator[bytes]) -> Iterator[bytes]:
@@ -122,13 +125,13 @@ def _dovecot_lz4(pieces: Iterator[bytes]) -> Iterator[bytes]:
         while len(data) >= at + 4:
             size = int.from_bytes(data[at : at + 4])
             if size > _MAX_LZ4_BLOCK_BYTES:
-                raise Unreadable("the compressed file is damaged: a block is too large")
+                raise Unreadable(tr("the compressed file is damaged: a block is too large"))
             if len(data) < at + 4 + size:
                 break
             try:
                 yield block.decompress(data[at + 4 : at + 4 + size], _MAX_LZ4_BLOCK_BYTES)
             except block.LZ4BlockError as error:
-                raise Unreadable("the compressed file is damaged: invalid block") from error
+                raise Unreadable(tr("the compressed file is damaged: invalid block")) from error
             data, at = data[at + 4 + size :], 0
     if len(data) != at:
         raise Unreadable(_CUT_OFF)

@@ -9,11 +9,13 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from penncloud.platform.i18n import tr
+
 # What the imports of both formats say about their repairs.
-INDENTED: Final = "an indented line is read as a property of its own"
-BROKEN_TEXT: Final = "a line that is no property is read as a part of the line before it"
-CONTROL_CHARACTERS: Final = "control characters are left out, or become line breaks"
-LOST_CHARACTERS: Final = "some characters are damaged, and appear as “\ufffd”"
+INDENTED: Final = tr("an indented line is read as a property of its own")
+BROKEN_TEXT: Final = tr("a line that is no property is read as a part of the line before it")
+CONTROL_CHARACTERS: Final = tr("control characters are left out, or become line breaks")
+LOST_CHARACTERS: Final = tr("some characters are damaged, and appear as “\ufffd”")
 # Programs fold only lines that are longer.
 FOLDED_BYTES: Final = 60
 _PROPERTY: Final = re.compile(rb"(?:item\d+\.)?[A-Z][A-Z0-9-]*[;:]|X-[\w-]+[;:]")
@@ -36,7 +38,7 @@ def folded(line: bytes) -> bytes:
 
 
 def guessed_charset(codec: str) -> str:
-    return f"text that is not UTF-8 is read as {codec}"
+    return tr("text that is not UTF-8 is read as {encoding}", encoding=codec)
 
 
 def unindented(lines: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:

@@ -18,6 +18,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.code_pages import table_codec
 from penncloud.services.formats.import_notes import ImportNotes
 
@@ -52,18 +53,22 @@ class Row:
 def decode_table(data: bytes, notes: ImportNotes | None = None, *, is_cut: bool = False) -> str:
     """Return the text of a CSV file. `is_cut`: `data` is only its beginning. Raises NotATable."""
     if data.startswith(_WORKBOOKS):
-        raise NotATable("this is a workbook; save it as CSV in your spreadsheet program")
+        raise NotATable(tr("this is a workbook; save it as CSV in your spreadsheet program"))
     codec, is_guess = table_codec(data, is_cut=is_cut)
     text = codecs.getincrementaldecoder(codec)("replace").decode(data, final=not is_cut)
     if "\0" in text:
-        raise NotATable("this is not a text file")
+        raise NotATable(tr("this is not a text file"))
     if is_guess and notes is not None and (first := re.search(r"[^\0-\x7f]\w{0,20}", text)):
         before = text[: first.start()]
         word = re.split(r"\W", before[-20:])[-1] + first[0]
         notes.add(
             len(_LINE_END.findall(before)) + 1,
-            f"the encoding of the file was guessed as {codec}, which gives “{word}”. If letters are"
-            " wrong, save it as “CSV UTF-8”",
+            tr(
+                "the encoding of the file was guessed as {encoding}, which gives “{word}”. If letters are"
+                " wrong, save it as “CSV UTF-8”",
+                encoding=codec,
+                word=word,
+            ),
         )
     return text.removesuffix("\x1a")  # MS-DOS ends a file with it.
 

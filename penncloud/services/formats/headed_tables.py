@@ -12,6 +12,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.formats.csv_tables import Row, read_rows, unguarded
 from penncloud.services.formats.import_notes import ImportNotes
 
@@ -25,14 +26,11 @@ _ERROR: Final = re.compile(
     r"(?i)#(?:N/[AD]|NV|#{3,}|[¡¿]?(?:NAME|NOM|NOMBRE|REF|BEZUG|VALUE|WERT|VALEUR|VALOR|DIV/0|NUM|ZAHL"
     r"|NULL|SPILL|ERROR)[!?])|Err:5[0-9]{2}"
 )
-_DAMAGE: Final = {
-    re.compile(r"\A[0-9](?:[.,][0-9]+)?[Ee]\+[0-9]{1,3}\Z"): "a number that a spreadsheet has"
-    " shortened, as in 4.9E+11; format the column as text, and enter it again",
-    re.compile(
-        r"\ufffd|[ÃÅÄ][\x80-\x9f¡-¿Ÿœ\u2013„\u201a™]|â€|(?:[ÐÑ][^\0-\x7f]){2}|√[º§∂©®ü°≠≥±]"
-    ): "damaged letters; save the original as “CSV UTF-8”",
-    re.compile(r'\A"[^"]*\Z'): "a quote that is not closed",
-}
+_SHORTENED_NUMBER: Final = re.compile(r"\A[0-9](?:[.,][0-9]+)?[Ee]\+[0-9]{1,3}\Z")
+_DAMAGED_LETTERS: Final = re.compile(
+    r"\ufffd|[ÃÅÄ][\x80-\x9f¡-¿Ÿœ\u2013„\u201a™]|â€|(?:[ÐÑ][^\0-\x7f]){2}|√[º§∂©®ü°≠≥±]"
+)
+_OPEN_QUOTE: Final = re.compile(r'\A"[^"]*\Z')
 _LOST_LETTERS: Final = re.compile(r"\?[^\W\d]|\?\?|[^\W\d]\?")
 _MADE_DATE: Final = re.compile(
     r"(?i)[0-9]{1,2}(?:-|\. )(?:MONTH)(?:-[0-9]{2})?|(?-i:(?=[A-Z]))(?:MONTH)-[0-9]{2}".replace(
@@ -71,17 +69,21 @@ class HeadedTable:
         """Yield the rows below the headings. The cells of `ignored` columns are empty."""
         headings = self.headings
         if len(self.header.cells) > MAX_COLUMNS:
-            notes.add(self.header.line, f"only the first {MAX_COLUMNS} columns were read")
+            notes.add(
+                self.header.line, tr("only the first {limit} columns were read", limit=MAX_COLUMNS)
+            )
         needed = max(index for index, each in enumerate(headings, 1) if each)
         for row in read_rows(self._text):
             if row.line < self.header.line:
-                notes.add(row.line, "skipped as a title above the headings")
+                notes.add(row.line, tr("skipped as a title above the headings"))
             elif row.cells == ["```"]:  # The table was copied from Markdown.
                 continue
             # Files that were joined repeat their headings.
             elif [each.lstrip("\ufeff").strip() for each in row.cells[:MAX_COLUMNS]] != headings:
                 if len(row.cells) < needed:
-                    notes.add(row.line, "fewer cells than headings; the last columns stay empty")
+                    notes.add(
+                        row.line, tr("fewer cells than headings; the last columns stay empty")
+                    )
                 written, misfit = self._fitted(row)
                 cells = [
                     self._value(row.line, index, cell, notes)
@@ -98,14 +100,23 @@ class HeadedTable:
         """Note the damage that shows in a cell which holds neither a date nor free text."""
         cell = record.cells[index]
         if _LOST_LETTERS.search(cell):
-            damage = "question marks, probably for lost letters; save the original as “CSV UTF-8”"
+            damage = tr(
+                "{column} has question marks, probably for lost letters; save the original as “CSV UTF-8”",
+                column=self.column_name(index),
+            )
         elif _MADE_DATE.fullmatch(cell):
-            damage = "a date, which a spreadsheet has probably made of another value"
+            damage = tr(
+                "{column} has a date, which a spreadsheet has probably made of another value",
+                column=self.column_name(index),
+            )
         elif "\n" in cell and self.header.separator in cell:
-            damage = "several lines; a stray quote may have joined rows"
+            damage = tr(
+                "{column} has several lines; a stray quote may have joined rows",
+                column=self.column_name(index),
+            )
         else:
             return
-        notes.add(record.line, f"{self.column_name(index)} has {damage}")
+        notes.add(record.line, damage)
 
     def _fitted(self, row: Row) -> tuple[list[str], str]:
         """Return the cells and the `misfit` of a row. "Lovelace, Ada" is one cell if the row then fits."""
@@ -120,22 +131,53 @@ class HeadedTable:
                 parts.append([cell])
         if len(parts) == width and not self.header.cells[-1].startswith(" "):
             cells = [row.separator.join(each) for each in parts]
-            return cells, f"more cells than headings; “{row.separator} ” was read as part of a cell"
-        return row.cells, "more cells than headings, so values may be in the wrong columns"
+            return cells, tr(
+                "more cells than headings; “{separator} ” was read as part of a cell",
+                separator=row.separator,
+            )
+        return row.cells, tr("more cells than headings, so values may be in the wrong columns")
+
+    def _damage(self, index: int, text: str) -> str:
+        if _SHORTENED_NUMBER.search(text):
+            return tr(
+                "{column} has a number that a spreadsheet has shortened, as in 4.9E+11;"
+                " format the column as text, and enter it again",
+                column=self.column_name(index),
+            )
+        if _DAMAGED_LETTERS.search(text):
+            return tr(
+                "{column} has damaged letters; save the original as “CSV UTF-8”",
+                column=self.column_name(index),
+            )
+        if _OPEN_QUOTE.search(text):
+            return tr("{column} has a quote that is not closed", column=self.column_name(index))
+        return ""
 
     def _value(self, line: int, index: int, cell: str, notes: ImportNotes) -> str:
         text = unguarded(cell).strip()
-        damage = next((said for pattern, said in _DAMAGE.items() if pattern.search(text)), "")
+        damage = self._damage(index, text)
         if found := _AS_TEXT.fullmatch(text) or _LINK.fullmatch(cell):
             text = found[found.lastindex or 0]
         elif _ERROR.fullmatch(text):
-            text, damage = "", f"the spreadsheet's error {text[:10]}, which was left out"
+            damage = tr(
+                "{column} has the spreadsheet's error {value}, which was left out",
+                column=self.column_name(index),
+                value=text[:10],
+            )
+            text = ""
         elif text in _NOTHING:
-            text, damage = "", f"“{text}”, which was read as empty"
+            damage = tr(
+                "{column} has “{value}”, which was read as empty",
+                column=self.column_name(index),
+                value=text,
+            )
+            text = ""
         elif cell.startswith("="):
-            damage = "a formula, which was read as text"
+            damage = tr(
+                "{column} has a formula, which was read as text", column=self.column_name(index)
+            )
         if damage:
-            notes.add(line, f"{self.column_name(index)} has {damage}")
+            notes.add(line, damage)
         return text
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.i18n import Number, as_sentence, tr, trn
+
 MAX_NOTES: Final = 100
 MAX_RANGES: Final = 20
 MAX_LINES_OF_NOTE: Final = 20_000
@@ -30,24 +32,32 @@ class ImportNotes:
         """Return sentences such as "Lines 2-4, 9: the photo is left out.", in the order of the file."""
         notes = sorted(self._lines.items(), key=lambda each: min(each[1]))
         found = [
-            f"{name_lines(lines)}: {text}." if all(lines) else f"{text[:1].upper()}{text[1:]}."
+            tr("{lines}: {note}.", lines=name_lines(lines), note=text)
+            if all(lines)
+            else as_sentence(text)
             for text, lines in notes
         ]
-        return found + [f"Further notes: {self._further:,}."] * bool(self._further)
+        return found + [
+            tr("Further notes: {number}.", number=Number(self._further, has_commas=True))
+        ] * bool(self._further)
 
 
 def name_lines(lines: list[int]) -> str:
     """Return "Line 2", or "Lines 2-4, 9". After `MAX_RANGES`, the lines are only counted."""
     distinct = sorted(set(lines))
     ranges: list[tuple[int, int]] = []
-    more = ""
+    more = 0
     for index, line in enumerate(distinct):
         if ranges and ranges[-1][1] == line - 1:
             ranges[-1] = ranges[-1][0], line
         elif len(ranges) < MAX_RANGES:
             ranges.append((line, line))
         else:
-            more = f" and {len(distinct) - index:,} more"
+            more = len(distinct) - index
             break
     named = ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
-    return f"{'Lines' if len(distinct) > 1 else 'Line'} {named}{more}"
+    if more:
+        return tr(
+            "Lines {numbers} and {number} more", numbers=named, number=Number(more, has_commas=True)
+        )
+    return trn("Line {numbers}", "Lines {numbers}", len(distinct), numbers=named)

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Callable, Collection
+from html import escape
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -20,6 +21,7 @@ from markdown_it.common.utils import unescapeAll
 from markdown_it.rules_core import StateCore
 from markdown_it.rules_inline import StateInline
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.formats.links import SCHEMES, find_links, link_at
 
 Address = Callable[[str, str], str | None]
@@ -99,8 +101,9 @@ def to_html(
     """Return HTML without scripts, styles and forms. For `address` and `image_schemes`, see `clean`."""
     html = _PARSER.render(text, {"has_formulas": has_formulas})
     html = clean(html, address, image_schemes=image_schemes)
+    label = escape(translate(tr("Done")))
     for mark, state in ((_OPEN_TASK, ""), (_DONE_TASK, " checked")):
-        html = html.replace(mark, f'<input type="checkbox" aria-label="Done" disabled{state}>')
+        html = html.replace(mark, f'<input type="checkbox" aria-label="{label}" disabled{state}>')
     return html
 
 
