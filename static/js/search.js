@@ -1,6 +1,7 @@
 // The search field of every page: shows results while the user types, below the field or in the page.
 
 import { request } from "./http.js";
+import { isComposing, trn } from "./i18n.js";
 import { localizeTimes } from "./times.js";
 
 const DELAY_MS = 150;
@@ -43,7 +44,7 @@ function showInPage(results) {
     history.replaceState(null, "", url);
   });
   field.addEventListener("keydown", (event) => {
-    if (event.key === "ArrowDown" && !event.isComposing) {
+    if (event.key === "ArrowDown" && !isComposing(event)) {
       event.preventDefault();
       results.querySelector("[data-result], .name a")?.focus();
     }
@@ -88,12 +89,12 @@ async function suggest(signal) {
   choose(options().find((each) => each.href === address));
   const count = panel.querySelectorAll("[data-result]").length;
   const notes = [...panel.querySelectorAll("p")].map((each) => each.textContent);
-  const found = count ? [`${count} result${count > 1 ? "s" : ""}`] : [];
+  const found = count ? [trn("{count} result", "{count} results", count)] : [];
   form.querySelector("[aria-live]").textContent = [...found, ...notes].join(". ");
 }
 
 function onKey(event) {
-  if (event.isComposing) {
+  if (isComposing(event)) {
     return;
   }
   if (event.key === "ArrowDown" || event.key === "ArrowUp") {

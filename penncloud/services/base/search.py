@@ -13,6 +13,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import Feature
@@ -67,14 +68,19 @@ def report(sections: Sequence[Section]) -> Report:
     """Return results as the API and the command show them."""
     results = [
         Match(
-            x.kind, x.title, x.url, x.snippet, x.place, None if x.time is None else utc_time(x.time)
+            x.kind,
+            str(x.title),
+            x.url,
+            str(x.snippet),
+            str(x.place),
+            None if x.time is None else utc_time(x.time),
         )
         for section in sections
         for x in section.found.results
     ]
     kinds = [
         SearchedKind(
-            x.kind.name, x.found.has_more, x.found.next or None, x.has_failed, x.found.note
+            x.kind.name, x.found.has_more, x.found.next or None, x.has_failed, str(x.found.note)
         )
         for x in sections
     ]
@@ -113,7 +119,7 @@ class Search:
         Raises BadQuery if there is no such kind.
         """
         if kind not in (names := ["", *(each.name for each in self.kinds())]):
-            raise BadQuery(f"The kinds of results are {', '.join(names[1:])}.")
+            raise BadQuery(tr("The kinds of results are {kinds}.", kinds=", ".join(names[1:])))
         if not query.phrases and not query.filters:
             return []
         limit = min(limit, MAX_RESULTS)
@@ -139,17 +145,23 @@ class Search:
         try:
             return Section(kind, await answer)
         except BadQuery as error:
-            return Section(kind, Found(note=str(error)))
+            return Section(kind, Found(note=message_of(error)))
         except TimeoutError:
-            problem = "took too long"
+            note = tr(
+                "The search in {kind} took too long. Please try again.", kind=kind.label_in_sentence
+            )
         except PennCloudError:
-            problem = "is not available at the moment"
+            note = tr(
+                "The search in {kind} is not available at the moment. Please try again.",
+                kind=kind.label_in_sentence,
+            )
         except Exception:  # noqa: BLE001  The other features still answer.
             _log.failure("The search for {kind} has failed", kind=kind.name)
-            problem = "has failed"
+            note = tr(
+                "The search in {kind} has failed. Please try again.", kind=kind.label_in_sentence
+            )
         finally:
             if timeout.active():
                 timeout.cancel()
             searching.cancel()
-        note = f"The search in {kind.label.lower()} {problem}. Please try again."
         return Section(kind, Found(note=note), has_failed=True)

@@ -6,6 +6,9 @@ from collections.abc import Sequence
 
 from attrs import frozen
 
+from penncloud.platform.i18n import reader_locale
+from penncloud.platform.i18n.catalogues import ENGLISH
+
 
 @frozen
 class ResultKind:
@@ -22,6 +25,11 @@ class ResultKind:
     icon: str
     page: str = ""
     scope: str = ""
+
+    @property
+    def label_in_sentence(self) -> str:
+        """For the present reader. Other languages than English may need their capital letters."""
+        return self.label.lower() if reader_locale.get().language == ENGLISH else self.label
 
 
 @frozen

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import message_of, reader_locale, tr
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
@@ -41,7 +41,7 @@ class SearchPages(MailPages):
         if mentions_me(text):
             addresses = await self._cloud.mail.addresses.sender_addresses(mailbox.name)
         circumstances = Circumstances(
-            now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
+            now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES]), *reader_locale.get()
         )
         if text.strip():
             search = self._cloud.mail.searcher(mailbox)

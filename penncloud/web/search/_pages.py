@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Any, Final
 
 from attrs import evolve
 
+from penncloud.platform.i18n import message_of, translate
 from penncloud.services.base.text_index.highlights import highlight
 from penncloud.services.base.text_index.query import BadQuery, parse_search
 from penncloud.web.core.context import Pages
@@ -42,7 +42,7 @@ class SearchPages(Pages):
         try:
             query, notes = evolve(parse_search(text), is_for_page=True), []
         except BadQuery as error:
-            query, notes = parse_search(""), [str(error)]
+            query, notes = parse_search(""), [message_of(error)]
         sections = await self._cloud.search.find(
             request.login.name, query, limit, kind=kind, after=after
         )
@@ -51,5 +51,5 @@ class SearchPages(Pages):
             "sections": [each for each in sections if each.found.results or each.found.has_more],
             "notes": notes + [each.found.note for each in sections if each.found.note],
             "has_failed": bool(notes) or any(each.has_failed for each in sections),
-            "highlight": partial(highlight, query=query),
+            "highlight": lambda shown: highlight(translate(shown), query),
         }

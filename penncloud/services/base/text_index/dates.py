@@ -6,16 +6,27 @@ import calendar
 import re
 from contextlib import suppress
 from datetime import date, datetime, timedelta, tzinfo
+from functools import lru_cache, reduce
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import NEUTRAL, Listed, Locale, tr
+from penncloud.platform.i18n.catalogues import ENGLISH
+from penncloud.platform.i18n.locales import find_region
+from penncloud.services.formats.folding import fold
 
 _MONTHS: Final = (
     "january february march april may june july august september october november december"
 )
 _TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[t ]\d\d:\d\d.*")
 _COMPACT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)")
-_PARTS: Final = re.compile(r"(\d+)(?:st|nd|rd|th)?|([a-z]+)|[-/.,\s年月日년월일]|(.)")
+_PARTS: Final = re.compile(
+    r"(\d+)(?:st|nd|rd|th|er|o\b)?|\b(?:del?|of)\b|[-/.,。\s年月日号년월일]|([^\W\d月]+)|(.)"
+)
+_DAYS_AGO: Final = {
+    **dict.fromkeys(("today", "heute", "aujourd'hui", "hoy", "今天", "今日"), 0),
+    **dict.fromkeys(("yesterday", "gestern", "hier", "ayer", "昨天", "昨日"), 1),
+}
 _AGE: Final = re.compile(r"(\d{1,5}) ?(h|hours?|d|days?|w|weeks?|m|months?|y|years?)")
 _COMMENT: Final = re.compile(r"\([^()]*\)")
 _SENT: Final = (
@@ -33,7 +44,9 @@ class BadDate(PennCloudError):
     """The text is no date, or can mean several. The message is shown to the user."""
 
 
-def parse_period(text: str, zone: tzinfo, now_s: float | None) -> tuple[float, float]:
+def parse_period(
+    text: str, zone: tzinfo, now_s: float | None, locale: Locale = NEUTRAL
+) -> tuple[float, float]:
     """Return the start and the end of a year, month, day or moment, in Unix seconds. `text` is folded.
 
     Raises BadDate.
@@ -45,19 +58,23 @@ def parse_period(text: str, zone: tzinfo, now_s: float | None) -> tuple[float, f
             time = datetime.fromisoformat(text.upper())
             moment_s = time.replace(tzinfo=time.tzinfo or zone).timestamp()
             return moment_s, moment_s + 1
-        if text in ("today", "yesterday") and now_s is not None:
-            first = datetime.fromtimestamp(now_s, zone).date() - timedelta(text == "yesterday")
+        if text in _DAYS_AGO and now_s is not None:
+            first = datetime.fromtimestamp(now_s, zone).date() - timedelta(_DAYS_AGO[text])
             last = first
         else:
-            first, last = _days(text)
+            first, last = _days(text, locale)
         start, end = (datetime(day.year, day.month, day.day, tzinfo=zone) for day in (first, last))
         return start.timestamp(), end.replace(hour=23, minute=59, second=59, fold=1).timestamp() + 1
     raise BadDate(
-        f"“{text}” is not a date. Enter dates as in “2026-01-31”, “31.1.2026”, “2026-01” or “2026”."
+        tr(
+            "“{text}” is not a date. Enter dates as in “2026-01-31”, “31.1.2026”, “2026-01” or "
+            "“2026”.",
+            text=text,
+        )
     )
 
 
-def _days(text: str) -> tuple[date, date]:
+def _days(text: str, locale: Locale) -> tuple[date, date]:
     """Return the first and the last day of a period. Raises BadDate, ValueError."""
     compact = _COMPACT.fullmatch(text)
     parts: list[str] = list(compact.groups()) if compact else []
@@ -71,32 +88,77 @@ def _days(text: str) -> tuple[date, date]:
         case [one, two]:
             year, month = (one, two) if len(one) == 4 and one.isdecimal() else (two, one)
             if len(year) == 4:
-                first = date(int(year), _month(month), 1)
+                first = date(int(year), _local_month(month, locale), 1)
                 return first, first.replace(day=calendar.monthrange(first.year, first.month)[1])
         case [_, _, _]:
-            day = _day(text, parts)
+            day = _day(text, parts, locale)
             return day, day
     raise ValueError
 
 
-def _day(text: str, parts: list[str]) -> date:
+def _day(text: str, parts: list[str], locale: Locale) -> date:
     """Return the only day that three parts can mean. Raises BadDate, ValueError."""
     found: dict[str, date] = {}
     for order in ("dmy", "mdy", "ymd"):
         day, month, year = (parts[order.index(each)] for each in "dmy")
         if len(year) in (2, 4) and len(day) <= 2:
             with suppress(ValueError):
-                found[order] = date(_year(year), _month(month), int(day))
-    # Where dots or the names of months are used, the day comes before the year.
-    if "dmy" in found and ("." in text or parts[1].isalpha()):
-        return found["dmy"]
+                found[order] = date(_year(year), _local_month(month, locale), int(day))
+    if day_meant := found.get(_order_meant(text, parts, locale)):
+        return day_meant
     days = sorted(set(found.values()))
     if len(days) > 1:
-        meanings = " or ".join(f"“{each}”" for each in days)
-        raise BadDate(f"“{text}” can mean different days. Enter {meanings}.")
+        meanings = reduce(
+            lambda one, other: Listed.of((one, other), "or"), [f"“{x}”" for x in days]
+        )
+        raise BadDate(
+            tr("“{text}” can mean different days. Enter {days}.", text=text, days=meanings)
+        )
     if not days:
         raise ValueError
     return days[0]
+
+
+def _order_meant(text: str, parts: list[str], locale: Locale) -> str:
+    """Return an order such as "dmy", or "" if the form of the date and the region leave a doubt."""
+    usual = _order_in(locale.region)
+    if "年" in text or "년" in text:
+        return "ymd"
+    if parts[1].isalpha():
+        return "dmy"
+    if "." in text:
+        return "dmy" if usual in ("", "dmy") else ""
+    # "26-04-03" can be ISO 8601 without the century.
+    return "" if "-" in text and len(parts[2]) == 2 else usual
+
+
+def _order_in(region: str) -> str:
+    """English without a country has no usual order."""
+    data = None if region == ENGLISH else find_region(region)
+    pattern = data.date_formats["short"].pattern.lower() if data else ""
+    return "".join(dict.fromkeys(each for each in pattern if each in "dmy"))
+
+
+def _local_month(text: str, locale: Locale) -> int:
+    """Like `_month`, also for the names in a locale's language and region. Raises ValueError."""
+    names = () if text.isdecimal() else _month_names(locale)
+    found = {number for name, number in names if name == text} or {
+        number for name, number in names if len(text) >= 3 and name.startswith(text)
+    }
+    if len(found) > 1:
+        raise ValueError
+    return found.pop() if found else _month(text)
+
+
+@lru_cache(100)
+def _month_names(locale: Locale) -> frozenset[tuple[str, int]]:
+    return frozenset(
+        (fold(name).rstrip(".月"), number)
+        for data in filter(None, map(find_region, locale))
+        for use in ("format", "stand-alone")
+        for width in ("wide", "abbreviated")
+        for number, name in data.months[use][width].items()
+    )
 
 
 def _month(text: str) -> int:
@@ -118,7 +180,10 @@ def time_ago(text: str, zone: tzinfo, now_s: float | None) -> float:
     match = _AGE.fullmatch(text)
     if match is None or now_s is None:
         raise BadDate(
-            f"“{text}” is not an age. Enter a number with h, d, w, m or y, as in “older_than:2d”."
+            tr(
+                "“{text}” is not an age. Enter a number with h, d, w, m or y, as in “older_than:2d”.",
+                text=text,
+            )
         )
     count, unit = int(match[1]), match[2][0]
     if unit in "hdw":

@@ -13,6 +13,7 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.base.text_index.terms import TermRange, beginning_with, only
 from penncloud.services.base.text_index.words import Phrase, is_punctuation, parse_phrase
@@ -29,6 +30,8 @@ QUOTES: Final[Mapping[str, str]] = {
     **dict.fromkeys(_DOUBLE, _DOUBLE),
     **dict.fromkeys("«»", "«»"),
     **dict.fromkeys("\u2018\u201a", "\u2018\u2019"),
+    "\u2039": "\u203a",
+    "\uff62": "\uff63",
     "「": "」",
     "『": "』",
 }
@@ -39,10 +42,12 @@ _FILTERS: Final = (
     "|older|newer|since|until|on|date|older_than|newer_than|larger|smaller|size"
 )
 _PART: Final = re.compile(
-    rf"(?P<minus>[-\u2013\u2212\uff0d](?![-\s\d]|\Z))?"
-    rf"(?:(?P<filter>{_FILTERS})[:\uff1a](?:\s+(?=[#@]))?(?=\S|\Z))?(?P<value>{_QUOTED}|\S+|\Z)",
+    rf"(?P<minus>[-\u2013\u2212](?![-\s\d]|\Z))?"
+    rf"(?:(?P<filter>{_FILTERS}):(?:\s+(?=[#@]))?(?=\S|\Z))?(?P<value>{_QUOTED}|\S+|\Z)",
     re.IGNORECASE,
 )
+# The wide forms of ASCII, which input methods type.
+_NARROW: Final = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
 _POSITION: Final = re.compile(r"(-?\d{1,18})-(.+)")
 
 
@@ -94,28 +99,28 @@ def parse_position(text: str) -> Document | None:
     """Return the document for `TIME-ID`, where a page of results ends; None for "". Raises BadQuery."""
     match = _POSITION.fullmatch(text)
     if text and match is None:
-        raise BadQuery("This position in the results is invalid.")
+        raise BadQuery(tr("This position in the results is invalid."))
     return (int(match[1]), match[2]) if match else None
 
 
 def parse_search(text: str) -> SearchQuery:
     """Raises BadQuery if the search is too long."""
     if len(text) > MAX_CHARS:
-        raise BadQuery(f"A search can have at most {MAX_CHARS} characters.")
+        raise BadQuery(tr("A search can have at most {limit} characters.", limit=MAX_CHARS))
     wanted: dict[str, Phrase] = {}
     excluded: list[Phrase] = []
     filters: dict[str, list[str]] = {}
-    for part in _PART.finditer(text):
-        value = part["value"]
+    for part in _PART.finditer(text.translate(_NARROW)):
+        value = text[part.start("value") : part.end()]
         is_open = part.end() == len(text)
         if value[:1] in QUOTES:
             closing = QUOTES[value[0]]
             is_open = is_open and not value[1:].endswith(tuple(closing))
             value = value[1:].rstrip(closing)
         if part["filter"]:
-            if value:
+            if value := value.strip():
                 name = ("-" if part["minus"] else "") + part["filter"].lower()
-                filters.setdefault(name, []).append(value)
+                filters.setdefault(name, []).append(value.translate(_NARROW))
         elif phrase := parse_phrase(value, is_prefix=is_open and not part["minus"]):
             if part["minus"]:
                 excluded.append(phrase)
@@ -124,5 +129,5 @@ def parse_search(text: str) -> SearchQuery:
     # As in "Invoice - March", punctuation next to words only separates them.
     wanted = {word: each for word, each in wanted.items() if not is_punctuation(word)} or wanted
     if len(wanted) + len(excluded) + sum(map(len, filters.values())) > MAX_WORDS:
-        raise BadQuery(f"A search can have at most {MAX_WORDS} words.")
+        raise BadQuery(tr("A search can have at most {limit} words.", limit=MAX_WORDS))
     return SearchQuery(text, [*wanted], [*wanted.values()], excluded, filters)

@@ -15,7 +15,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import Locale, message_of, tr
 from penncloud.services.base.text_index.dates import BadDate, parse_period, time_ago
 from penncloud.services.base.text_index.query import MAX_CHARS, MAX_WORDS, QUOTES, BadQuery
 from penncloud.services.base.text_index.words import is_punctuation, parse_phrase
@@ -96,6 +96,9 @@ class Circumstances(msgspec.Struct, frozen=True):
         tuple[Annotated[str, msgspec.Meta(max_length=MAX_CHARS)], ...],
         msgspec.Meta(max_length=MAX_ADDRESSES),
     ] = ()
+    # Those of a `Locale`. A job that changes all results has to read the dates as their page did.
+    language: Annotated[str, msgspec.Meta(max_length=35)] = ""
+    region: Annotated[str, msgspec.Meta(max_length=35)] = ""
 
 
 @frozen
@@ -276,7 +279,8 @@ class _Parser:
             time_s = time_ago(folded, self._zone(), now_s)
             return Limit("date", time_s, is_minimum=operator == "newer_than")
         if operator in _DATES:
-            return _date_limit(operator, *parse_period(folded, self._zone(), now_s))
+            locale = Locale(self._circumstances.language, self._circumstances.region)
+            return _date_limit(operator, *parse_period(folded, self._zone(), now_s, locale))
         if operator == "is":
             if folded not in _IS:
                 raise BadQuery(tr("After “is:”, enter one of: {states}.", states=", ".join(_IS)))

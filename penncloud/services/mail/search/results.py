@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, reader_locale, tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
@@ -95,7 +95,10 @@ class MailResults:
         )
         now = int(self._common.environment.now())
         try:
-            query = parse_query(text, Circumstances(now, zone, tuple(addresses[:MAX_ADDRESSES])))
+            query = parse_query(
+                text,
+                Circumstances(now, zone, tuple(addresses[:MAX_ADDRESSES]), *reader_locale.get()),
+            )
             search = MailSearch(access.mailbox, self._bodies)
             return await search.search(query, before=before, limit=limit)
         except BadQuery as error:
