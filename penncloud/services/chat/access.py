@@ -16,6 +16,7 @@ from typing import Final, Generic, cast
 
 from attrs import evolve, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather_limited
 from penncloud.services.base.records import ReadOnlyRow, Row
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, NotAllowed, Read
@@ -40,6 +41,8 @@ from penncloud.services.identity.rows import group_version
 from penncloud.store.table import Table
 
 _CHANNELS_AT_ONCE: Final = 16
+
+_ONLY_MANAGERS: Final = tr("Only the managers of this channel can change that.")
 
 
 @frozen
@@ -78,12 +81,12 @@ class Access(Generic[Checked]):
     async def require(
         self,
         level: type[Level],
-        refusal: str = "Only the managers of this channel can change that.",
+        refusal: str = _ONLY_MANAGERS,
     ) -> Access[Level]:
         """Raise NotAllowed unless the user has a right. `refusal` is the text for one who does not manage."""
         access = self
         if level is Edit and self.channel.is_archived:
-            raise NotAllowed(f"#{self.channel.name} is archived.")
+            raise NotAllowed(tr("#{name} is archived.", name=self.channel.name))
         if level is Manage and not await self._is_manager():
             if not await self._is_administrator():
                 raise NotAllowed(refusal)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Unpack
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, group_members
@@ -70,10 +71,14 @@ class ChannelAdministration:
         """Delete a channel. A job deletes its data within minutes."""
         channel = (await self.open(name)).channel
         if channel.is_general:
-            raise BadChannel("#general cannot be deleted.")
+            raise BadChannel(tr("#general cannot be deleted."))
         if await group_members(self._table, channel.group):
             raise BadChannel(
-                f"#{channel.name} is the channel of the group {channel.group}. Switch it off first."
+                tr(
+                    "#{name} is the channel of the group {group}. Switch it off first.",
+                    name=channel.name,
+                    group=channel.group,
+                )
             )
         entry = await self._audit.start(actor, "delete channel", channel.name)
         await self._deletion.start(channel.id)

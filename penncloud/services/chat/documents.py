@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
 from penncloud.services.chat.channels.channels import Channels
@@ -58,7 +59,7 @@ class ChannelDocuments:
         folder = DocumentFolder(
             audience_of(channel.id),
             label,
-            f"Documents of {label}",
+            translate(tr("Documents of {channel}", channel=label)),
             team=channel.group,
             needs_owner=True,
         )

@@ -23,6 +23,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import BLOB_CELLS
 from penncloud.services.base.records import (
     COUNTER,
@@ -52,7 +53,7 @@ class NoSuchChannel(PennCloudError):
     """The channel does not exist, or the user may not see it."""
 
     def __init__(self) -> None:
-        super().__init__("There is no such channel, or you are not a member of it.")
+        super().__init__(tr("There is no such channel, or you are not a member of it."))
 
 
 class BadChannel(PennCloudError):
@@ -67,7 +68,7 @@ class NoSuchMessage(PennCloudError):
     """The channel has no message with this id."""
 
     def __init__(self) -> None:
-        super().__init__("This message does not exist, or has been deleted.")
+        super().__init__(tr("This message does not exist, or has been deleted."))
 
 
 class BadMessage(PennCloudError):

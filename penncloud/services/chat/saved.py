@@ -14,6 +14,7 @@ import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import TEXT, Record, Row, RowKind, json_of
@@ -141,7 +142,9 @@ class SavedMessages:
                 channel = access.channel
                 name = message.shown_as or (await self._common.people.get(message.author)).label
                 title = (
-                    f"Reminder: {name} in #{channel.name}" if channel.name else f"Reminder: {name}"
+                    tr("Reminder: {name} in #{channel}", name=name, channel=channel.name)
+                    if channel.name
+                    else tr("Reminder: {name}", name=name)
                 )
                 key = f"{reminder_key(channel_id, message_id)}/{time:.0f}"
                 await self._common.notifications.add(
@@ -158,7 +161,10 @@ class SavedMessages:
             shown = {(each.channel.id, each.message.id) for each in await self.of(user)}
             if len(shown) >= MAX_SAVED:
                 raise BadMessage(
-                    f"You can save at most {MAX_SAVED} messages. Remove some from “Saved”."
+                    tr(
+                        "You can save at most {limit} messages. Remove some from “Saved”.",
+                        limit=MAX_SAVED,
+                    )
                 )
             if hidden := [each.delete() for each in stored if each.key not in shown]:
                 await self._row(user).mutate(hidden)

@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import define, field, frozen
 
+from penncloud.platform.i18n import Listed, message_of, reader_locale, tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
 from penncloud.services.base.rights import Read
@@ -54,8 +55,8 @@ from penncloud.services.formats.folding import fold
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.user_names import user_name
 
-CHANNEL: Final = ResultKind("channel", "Channels", "channel")
-MESSAGE: Final = ResultKind("message", "Messages", "chat")
+CHANNEL: Final = ResultKind("channel", tr("Channels"), "channel")
+MESSAGE: Final = ResultKind("message", tr("Messages"), "chat")
 
 # Of the channels that the user has not joined, those among so many names are searched.
 MAX_CHANNELS: Final = 1000
@@ -68,9 +69,13 @@ _NAMESAKES: Final = 40
 _AT_ONCE: Final = 16
 _DATES: Final = ("before", "after", "since", "until", "on")
 
-_INCOMPLETE: Final = "Chat is still being prepared for searches, so older messages may be missing."
-_INTERRUPTED: Final = "This search has to read many messages, and has not reached the oldest ones."
-_TOO_MANY: Final = (
+_INCOMPLETE: Final = tr(
+    "Chat is still being prepared for searches, so older messages may be missing."
+)
+_INTERRUPTED: Final = tr(
+    "This search has to read many messages, and has not reached the oldest ones."
+)
+_TOO_MANY: Final = tr(
     "Some channels that you have not joined were left out. Search them with in:#name."
 )
 
@@ -148,7 +153,13 @@ class ChatSearch:
             if access is not None and (channel := access.channel).name == name:
                 if len(results) == limit:
                     return Found(results, has_more=True)
-                place = "Archived" if channel.is_archived else "Private" * channel.is_private
+                place = (
+                    tr("Archived")
+                    if channel.is_archived
+                    else tr("Private")
+                    if channel.is_private
+                    else ""
+                )
                 results.append(Result(CHANNEL.name, name, channel.url(), channel.topic, place))
         return Found(results)
 
@@ -191,9 +202,11 @@ class ChatSearch:
         zone = (await self._common.people.get(user)).zone
         for name, text in dates:
             try:
-                first_s, last_s = parse_period(fold(text), zone, self._common.environment.now())
+                first_s, last_s = parse_period(
+                    fold(text), zone, self._common.environment.now(), reader_locale.get()
+                )
             except BadDate as error:
-                raise BadQuery(str(error)) from error
+                raise BadQuery(message_of(error)) from error
             if name in ("after", "since", "on"):
                 start_s = max(start_s, first_s)
             if name in ("before", "until", "on"):
@@ -248,7 +261,9 @@ class ChatSearch:
             except NoSuchChannel as error:
                 # Without the sign, it can be a folder of mail.
                 if place.startswith("#") and place != "#":
-                    raise BadQuery(f"There is no channel {place}, or you are not in it.") from error
+                    raise BadQuery(
+                        tr("There is no channel {place}, or you are not in it.", place=place)
+                    ) from error
         return channels
 
     async def _readable(self, user: str, ids: Collection[str]) -> list[Access[Read]]:
@@ -344,15 +359,19 @@ def _result(
     place = f"#{channel.name}"
     if channel.is_direct:
         others = [people[each].label for each in channel.people if each != user]
-        place = f"Conversation with {', '.join(others) or 'yourself'}"
+        place = (
+            tr("Conversation with {names}", names=", ".join(others))
+            if others
+            else tr("Conversation with yourself")
+        )
     text = typed_text(message)
     author = message.shown_as or people[message.author].label
     return Result(
         MESSAGE.name,
-        f"{author} (bot)" if message.shown_as and message.author else author,
+        tr("{name} (bot)", name=author) if message.shown_as and message.author else author,
         channel.url(message.id),
         # Imported messages can be much longer, and would take too long to format.
         snippet(plain_text(text) if len(text) <= MAX_CHARACTERS else text, query),
-        place + " · Thread" * bool(message.thread),
+        Listed.of((place, tr("Thread")), " · ") if message.thread else place,
         message.sent,
     )

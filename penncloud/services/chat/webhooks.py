@@ -19,6 +19,7 @@ from attrs import frozen
 from twisted.internet.task import deferLater
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
 from penncloud.services.chat.access import Access, find_access
@@ -50,7 +51,7 @@ class NoSuchWebhook(PennCloudError):
     """The webhook never existed, was revoked, or has ended with the access of its creator."""
 
     def __init__(self) -> None:
-        super().__init__("There is no such webhook.")
+        super().__init__(tr("There is no such webhook."))
 
 
 class BadWebhook(PennCloudError):
@@ -101,13 +102,17 @@ class Webhooks:
         """
         channel, name = access.channel, " ".join(clean_text(name).split())
         if channel.is_direct:
-            raise BadWebhook("Only channels have webhooks. Create a private one for yourself.")
+            raise BadWebhook(tr("Only channels have webhooks. Create a private one for yourself."))
         if not 0 < len(name) <= MAX_SHOWN_CHARACTERS:
-            raise BadWebhook(f"The name of a webhook has 1 to {MAX_SHOWN_CHARACTERS} characters.")
+            raise BadWebhook(
+                tr("The name of a webhook has 1 to {limit} characters.", limit=MAX_SHOWN_CHARACTERS)
+            )
         editor = await access.require(Edit)
         if len(await self.all(access)) >= MAX_WEBHOOKS:
-            raise BadWebhook(f"A channel can have at most {MAX_WEBHOOKS} webhooks.")
-        await self._common.migrations.require_upgrade("webhooks")
+            raise BadWebhook(tr("A channel can have at most {limit} webhooks.", limit=MAX_WEBHOOKS))
+        await self._common.migrations.require_upgrade(
+            trc("what older servers would ignore", "webhooks")
+        )
         await self._channels.join(access)
         if channel.group:
             # A revocation finds webhooks through the list, which follows a group with a delay.
@@ -124,7 +129,10 @@ class Webhooks:
             await row.delete(WEBHOOKS[webhook_id])
             raise
         await self._common.audit.record(actor, "create webhook", f"{channel.id} {webhook_id}")
-        title, page = f"New webhook “{name}” in #{channel.name}", f"/chat/c/{channel.id}/webhooks"
+        title, page = (
+            tr("New webhook “{name}” in #{channel}", name=name, channel=channel.name),
+            f"/chat/c/{channel.id}/webhooks",
+        )
         await self._common.ways_in.announce(access.user, title, page, place=channel.id)
         return _public(stored), channel.id + webhook_id + secret
 
@@ -140,7 +148,7 @@ class Webhooks:
         if stored.creator == access.user:
             row = channel_row(self._table, channel.id)
         else:
-            refusal = "Only its creator and the managers of the channel can revoke a webhook."
+            refusal = tr("Only its creator and the managers of the channel can revoke a webhook.")
             row = (await access.require(Manage, refusal)).writable_row()
         await row.delete(WEBHOOKS[stored.id])
         await self._common.audit.record(actor, "revoke webhook", f"{channel.id} {webhook_id}")
@@ -164,7 +172,7 @@ class Webhooks:
         if account is None or access is None or not access.is_member:
             raise NoSuchWebhook
         if account.disabled or account.has_lapsed(self._environment.now()):
-            raise NotAllowed("The account that has created this webhook is disabled.")
+            raise NotAllowed(tr("The account that has created this webhook is disabled."))
         return Sender(_public(stored), access)
 
     async def post(self, sender: Sender, payload: Json) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.platform.i18n import tr
 from penncloud.web.chat import (
     _api_channels,
     _api_messages,
@@ -22,7 +23,7 @@ from penncloud.web.core.context import WebContext
 
 
 def mount(app: Application, context: WebContext) -> None:
-    context.navigation.add("Chat", "/chat", icon="chat")
+    context.navigation.add(tr("Chat"), "/chat", icon="chat")
     _api_channels.api.mount(app, context)
     _api_channels.admin_api.mount(app, context)
     _api_messages.api.mount(app, context)

@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Meta
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.chat.access import Access, open_channel
@@ -96,7 +96,7 @@ def _describe(attachment: Attachment, channel_id: str) -> dict[str, Any]:
         "id": attachment.id,
         "name": name,
         "size": size,
-        "size_text": size_text(size),
+        "size_text": str(Size(size)),
         "icon": icon(name, is_folder=False),
         "url": url,
         "view": f"{url}?view=1",
@@ -161,9 +161,11 @@ class _AttachmentRoutes(ChatPages):
         except FilesError:
             entry = None
         if entry is None or entry.is_folder:
-            raise WebError(404, "This file is not in Files any more.")
+            raise WebError(404, tr("This file is not in Files any more."))
         if not entry.can_download:
-            raise WebError(403, "This file is shared with you without the right to download it.")
+            raise WebError(
+                403, tr("This file is shared with you without the right to download it.")
+            )
         async with aclosing(home.read(entry)) as content:
             attachment = await _store(self._context, access, entry.name, content, entry.size)
         return json_response(request, _describe(attachment, access.channel.id))

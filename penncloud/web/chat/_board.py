@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.chat.access import general_history
 from penncloud.services.chat.history import History
 from penncloud.services.chat.model import GENERAL, is_message_id
@@ -78,7 +79,7 @@ def _is_cursor(text: str) -> bool:
 def _cursor(query: Form, name: str) -> str:
     cursor = query.text(name, "")
     if cursor and not _is_cursor(cursor):
-        raise WebError(400, "Invalid message position.")
+        raise WebError(400, tr("Invalid message position."))
     return cursor
 
 

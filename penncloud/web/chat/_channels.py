@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Final, cast, get_args
 from urllib.parse import urlencode
 
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
@@ -18,6 +19,7 @@ from penncloud.services.chat.channels.channels import (
 )
 from penncloud.services.chat.channels.lists import Level
 from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel
+from penncloud.services.formats.folding import fold
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
@@ -35,10 +37,10 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, PER_PAGE
+from penncloud.web.core.languages import reader
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.time_zones import reader_zone
 
-_DONE: Final = {**DONE, "settings": "Settings saved."}
+_DONE: Final = {**DONE, "settings": tr("Settings saved.")}
 _REFUSALS: Final = (AmbiguousNames, BadChannel, NoSuchAccount)
 _SWITCHER_CHANNELS: Final = 6
 _CACHED_BYTES: Final = 16 * 1024 * 1024
@@ -78,11 +80,13 @@ class _ChannelPages(ChatPages):
             # If this moves the read position, it changes a row that it has read, and is not reused.
             return await channel_values(self._context, request, await self._open(request, name))
 
-        key = request.login.name, request.uri, request.data, reader_zone.get()
+        key = request.login.name, request.uri, request.data, reader()
         try:
             values = await self._shown.get(key, read)
         except NoSuchChannel as error:
-            return await self._page(request, "missing", problem=str(error), problem_status=404)
+            return await self._page(
+                request, "missing", problem=message_of(error), problem_status=404
+            )
         return channel_page(self._context, request, values | await setting_values(self._context))
 
     async def frame(self, request: WebRequest) -> bytes:
@@ -97,7 +101,9 @@ class _ChannelPages(ChatPages):
         """Return links to the channels and people that match a text."""
         text, user = request.query.text("q", ""), request.login.name
         found = (await self._cloud.chat.overview.search(user, text))[:_SWITCHER_CHANNELS]
-        people = await self._cloud.people.suggest(self._user_name(text) if "@" in text else text)
+        people = await self._cloud.people.suggest(
+            self._user_name(text) if "@" in fold(text) else text
+        )
         titles = [Title.of(each.channel, user, Persons()) for each in found]
         return self._context.page(request, "chat/switcher.html", titles=titles, people=people)
 
@@ -145,7 +151,7 @@ class _ChannelPages(ChatPages):
         try:
             others = self._names(request.form(), "people")
             if not others:
-                return await self.new_conversation(request, "Name at least one person.")
+                return await self.new_conversation(request, tr("Name at least one person."))
             access = await self._cloud.chat.channels.direct(request.login.name, others)
         except _REFUSALS as error:
             return await self.new_conversation(request, sentence(error))
@@ -211,14 +217,16 @@ class _ChannelPages(ChatPages):
     async def close(self, request: WebRequest, name: str) -> bytes:
         access = await self._open(request, name)
         if not access.channel.is_direct:
-            raise BadChannel("Only a direct conversation can be hidden. You can mute a channel.")
+            raise BadChannel(
+                tr("Only a direct conversation can be hidden. You can mute a channel.")
+            )
         await self._cloud.chat.lists.set_closed(access, True)
         return see_other(request, "/chat")
 
     async def level(self, request: WebRequest, name: str) -> bytes:
         access, level = await self._open(request, name), request.form().text("level")
         if level not in get_args(Level):
-            raise WebError(400, "The level is “all”, “mentions” or “muted”.")
+            raise WebError(400, tr("The level is “all”, “mentions” or “muted”."))
         await self._cloud.chat.lists.set_level(access, cast("Level", level))
         return see_other(request, access.channel.url())
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from functools import cache
 from typing import Final
 
 import msgspec
 from markupsafe import Markup
 
+from penncloud.platform.i18n import Listed, Locale, reader_locale, speaking, tr, translate, trn
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, readers_among
 from penncloud.services.chat.model import Message
@@ -23,7 +24,10 @@ from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
-_EVERYBODY: Final = {"channel": "Everybody in this channel", "here": "Everybody who is online"}
+_EVERYBODY: Final = {
+    "channel": tr("Everybody in this channel"),
+    "here": tr("Everybody who is online"),
+}
 _MAX_NAMED_OUTSIDERS: Final = 5
 
 
@@ -37,15 +41,18 @@ def _message_html(message: Message, people: Persons) -> Markup:
     return Markup(to_html(message.text, labels, urls))
 
 
+@cache
+def _emoji_json(language: str) -> bytes:
+    groups = emoji_groups(language)
+    with speaking(Locale(language)):
+        return msgspec.json.encode({translate(label): each for label, each in groups.items()})
+
+
 class _Composing(ChatPages):
     def emoji(self, request: WebRequest) -> bytes:
         request.setHeader("content-type", "application/json")
         request.setHeader("cache-control", "private, max-age=86400")
-        return self._emoji
-
-    @cached_property
-    def _emoji(self) -> bytes:
-        return msgspec.json.encode(emoji_groups())
+        return _emoji_json(reader_locale.get().language)
 
     async def suggestions(self, request: WebRequest, name: str) -> bytes:
         """Return the options for `q`, which is the beginning of a mention or of `#channel`."""
@@ -90,11 +97,23 @@ class _Composing(ChatPages):
         people = await self._cloud.people.get_many(names[:_MAX_NAMED_OUTSIDERS])
         labels = [each.label for each in people.values()]
         if len(names) > len(labels):
-            labels.append(f"{len(names) - len(labels)} more")
-        listed = " and ".join(filter(None, (", ".join(labels[:-1]), *labels[-1:])))
-        place = "conversation" if access.channel.is_direct else "channel"
-        hint = f"{listed} cannot see this {place}, and will not be notified." if names else ""
-        return json_response(request, {"hint": hint})
+            labels.append(trn("{count} more", "{count} more", len(names) - len(labels)))
+        listed = Listed.of(labels)
+        if access.channel.is_direct:
+            hint = trn(
+                "{names} cannot see this conversation, and will not be notified.",
+                "{names} cannot see this conversation, and will not be notified.",
+                len(names),
+                names=listed,
+            )
+        else:
+            hint = trn(
+                "{names} cannot see this channel, and will not be notified.",
+                "{names} cannot see this channel, and will not be notified.",
+                len(names),
+                names=listed,
+            )
+        return json_response(request, {"hint": hint if names else ""})
 
 
 def mount(app: Application, context: WebContext) -> None:

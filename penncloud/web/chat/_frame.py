@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
@@ -33,7 +34,9 @@ class Title(msgspec.Struct, frozen=True):
     @property
     def text(self) -> str:
         names = ", ".join(each.label for each in self.others)
-        return f"{names} (you)" if self.is_own else names or self.channel.name
+        return (
+            translate(tr("{name} (you)", name=names)) if self.is_own else names or self.channel.name
+        )
 
 
 class Header(msgspec.Struct, frozen=True):

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 from attrs import field, frozen
 
+from penncloud.platform.i18n import Locale, reader_locale, speaking
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
 from penncloud.services.chat.channels.unread import Follower, UnreadCounts
@@ -50,12 +51,13 @@ async def _event_data(
 
 @frozen
 class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed):
-    """The changes of a channel, rendered once for all listeners. A new stamp checks each of them again."""
+    """The changes of a channel, rendered once for each locale. A new stamp checks each listener again."""
 
     context: WebContext = field(eq=False)
     channel: Channel
     history: History = field(eq=False)
     people: WatchedPeople = field(eq=False)
+    locale: Locale = field(factory=reader_locale.get)
 
     @property
     def rows(self) -> tuple[bytes, ...]:
@@ -75,7 +77,8 @@ class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed):
         if channel.group or not stamp:
             stamp = await access_stamp(self.context.table, channel.id, channel.group)
         people = await self.people.of([*changes.new, *changes.changed])
-        data = await _event_data(self.context, channel, cursor, changes, people)
+        with speaking(self.locale):
+            data = await _event_data(self.context, channel, cursor, changes, people)
         events = [] if changes.cursor == cursor else [Event(changes.cursor, data)]
         return Batch(events, changes.more, stamp)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from penncloud.platform.i18n import message_of
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
@@ -58,7 +59,7 @@ async def post_form(context: WebContext, request: WebRequest, access: Access[Rea
             also_to_channel="also_to_channel" in form.fields,
         )
     except (BadMessage, NoSuchMessage) as error:
-        problem, status = str(error), 422
+        problem, status = message_of(error), 422
     except TooManyMessages as error:
         problem, status = error.advice, 429
     else:

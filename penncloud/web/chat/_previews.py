@@ -10,6 +10,7 @@ from urllib.parse import SplitResult, parse_qs, unquote, urlsplit
 
 import msgspec
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.channels.notifications import excerpt
 from penncloud.web.chat._pages import ChatPages
@@ -34,7 +35,7 @@ class _Previews(ChatPages):
         """Return the HTML for each link, or "" if it has no preview for this user."""
         links = request.json(_Links).links
         if len(links) > _MAX_LINKS:
-            raise WebError(422, f"Ask for at most {_MAX_LINKS} previews at a time.")
+            raise WebError(422, tr("Ask for at most {limit} previews at a time.", limit=_MAX_LINKS))
         return json_response(request, await gather(self._html(request, each) for each in links))
 
     async def _html(self, request: WebRequest, link: str) -> str:
@@ -53,7 +54,11 @@ class _Previews(ChatPages):
         if message.is_deleted:
             return None
         name = message.shown_as or (await self._cloud.people.get(message.author)).label
-        title = f"{name} in #{channel.name}" if channel.name else f"{name} in a conversation"
+        title = (
+            tr("{name} in #{channel}", name=name, channel=channel.name)
+            if channel.name
+            else tr("{name} in a conversation", name=name)
+        )
         return LinkPreview("chat", title, excerpt(message)[:_MAX_EXCERPT])
 
 

@@ -1,4 +1,4 @@
-"""Messages as HTML. It is the same for all readers, so a frontend renders a change once."""
+"""Messages as HTML. It is the same for all readers of a locale, so a frontend renders it once for them."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from typing import Any, Final
 
 import msgspec
 from jinja2 import Environment as Templates
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import trc
+from penncloud.platform.i18n.formats import date_text
 from penncloud.platform.long_work import Pace
 from penncloud.services.chat.model import Channel, Message
 from penncloud.services.identity.profiles import DIRECTORY_ROW, Person, Persons
@@ -24,6 +26,7 @@ _SHOWN_REPLIERS: Final = 3
 # A message continues the one before it if the same author writes it within this time.
 _CONTINUED_S: Final = 300
 _PEOPLE_BYTES: Final = 2 * 1024 * 1024
+_NEW: Final = trc("unread messages", "New")
 _DECODER: Final = msgspec.json.Decoder(Message)
 
 
@@ -116,10 +119,12 @@ def rendered_list(
     for each in messages:
         day = datetime.fromtimestamp(each.sent, zone).date()
         if day != last_day:
-            lines.append(f'<h2 class="separator">{day}</h2>')
+            lines.append(
+                f'<h2 class="separator">{escape(date_text(day, "yMMMMEEEEd") or day)}</h2>'
+            )
             before = None
         if each.id == first_unread:
-            lines.append('<p class="separator new-line">New</p>')
+            lines.append(f'<p class="separator new-line">{escape(_NEW)}</p>')
             before = None
         follows = before is not None and _continues(before, each)
         lines.append(_html(context, channel, each, people, follows=follows))

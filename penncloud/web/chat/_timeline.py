@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 from attrs import evolve, field, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
@@ -105,7 +106,7 @@ def checked_id(fields: Form, name: str) -> str:
     """Return the id of a message in a field, or "". Raises WebError."""
     text = fields.text(name, "")
     if text and not is_message_id(text):
-        raise WebError(400, "Invalid message position.")
+        raise WebError(400, tr("Invalid message position."))
     return text
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.channels.threads import MAX_COUNTED, THREADS_PER_PAGE
 from penncloud.services.chat.model import Channel, Message, is_channel_id
@@ -108,7 +109,7 @@ def _place(request: WebRequest) -> tuple[str, str]:
     form = request.form()
     channel_id, message_id = form.text("channel"), checked_id(form, "message")
     if not (message_id and is_channel_id(channel_id)):
-        raise WebError(400, "The form names no message.")
+        raise WebError(400, tr("The form names no message."))
     return channel_id, message_id
 
 

@@ -9,6 +9,7 @@ import msgspec
 from attrs import frozen
 from msgspec import Meta
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.chat.access import Access
@@ -120,7 +121,7 @@ class _WebhookPages(ChatPages):
             entered=request.form().text("name", "") if problem else "",
             max_name=MAX_SHOWN_CHARACTERS,
             new_url=new_url,
-            done="Webhook revoked." if request.query.text("done", "") else "",
+            done=tr("Webhook revoked.") if request.query.text("done", "") else "",
         )
 
     async def create(self, request: WebRequest, name: str) -> bytes:
@@ -144,7 +145,7 @@ class _WebhookPages(ChatPages):
     async def _open(self, request: WebRequest, name: str) -> Access[Read]:
         access = await super()._open(request, name)
         if access.channel.is_direct:
-            raise WebError(404, "Only channels have webhooks.")
+            raise WebError(404, tr("Only channels have webhooks."))
         return access
 
 

@@ -1,6 +1,7 @@
 // The files of a draft: choosing, pasting and dropping them, and their uploads.
 
 import { RequestFailed, csrf, postJson, request, sendWatched } from "../http.js";
+import { tr, trn } from "../i18n.js";
 import { sizeText } from "../sizes.js";
 
 // An upload is repeated after these pauses if the server cannot be reached.
@@ -83,7 +84,7 @@ export class AttachedFiles extends EventTarget {
       const folder = items.map((item) => item.webkitGetAsEntry()).find((entry) => entry?.isDirectory);
       this.upload(items.filter((item) => !item.webkitGetAsEntry()?.isDirectory).map((item) => item.getAsFile()));
       if (folder) {
-        this.#cancel(`“${folder.name}” is a folder. Attach its files, or a zip file of it.`);
+        this.#cancel(tr("“{name}” is a folder. Attach its files, or a zip file of it.", { name: folder.name }));
       }
     });
   }
@@ -92,10 +93,11 @@ export class AttachedFiles extends EventTarget {
   async #store(file, transfer) {
     const { files, bytes } = this.#limits;
     if (file.size > bytes) {
-      return this.#cancel(`“${file.name}” has more than ${sizeText(bytes)}. Put it into Files, and share it from there.`);
+      return this.#cancel(tr("“{name}” has more than {size}. Put it into Files, and share it from there.", { name: file.name, size: sizeText(bytes) }));
     }
     if (this.#items.length >= files) {
-      return this.#cancel(`A message can have at most ${files} files. “${file.name}” was not attached.`);
+      return this.#cancel(trn("A message can have at most {count} file. “{name}” was not attached.",
+        "A message can have at most {count} files. “{name}” was not attached.", files, { name: file.name }));
     }
     const item = this.#add(file);
     const upload = this.#lastUpload.then(() => this.#persist(item, transfer));
@@ -113,7 +115,7 @@ export class AttachedFiles extends EventTarget {
     } catch (error) {
       if (this.#items.includes(item)) {
         this.#remove(item);
-        this.#cancel(`“${file.name}” was not attached. ${error.message}`);
+        this.#cancel(tr("“{name}” was not attached. {reason}", { name: file.name, reason: error.message }));
       }
     } finally {
       removeEventListener("beforeunload", warn);
@@ -146,10 +148,10 @@ export class AttachedFiles extends EventTarget {
       xhr.setRequestHeader("x-csrf-token", csrf);
       xhr.upload.onprogress = ({ loaded, total }) => { item.element.querySelector("progress").value = loaded / (total || 1); };
       xhr.onabort = () => resolve(null);
-      xhr.onerror = () => reject(new RequestFailed(0, "The server cannot be reached."));
+      xhr.onerror = () => reject(new RequestFailed(0, tr("The server cannot be reached.")));
       xhr.onload = () => (xhr.status === 200
         ? resolve(xhr.response)
-        : reject(new RequestFailed(xhr.status, xhr.response?.error ?? `The server responded with status ${xhr.status}.`)));
+        : reject(new RequestFailed(xhr.status, xhr.response?.error ?? tr("The server responded with status {status}.", { status: xhr.status }))));
       item.abort = () => xhr.abort();
       sendWatched(xhr, file);
     });
@@ -160,7 +162,7 @@ export class AttachedFiles extends EventTarget {
     const item = { element, stored: null, abort: null };
     element.querySelector("bdi").textContent = name;
     element.querySelector("small").textContent = sizeText(size);
-    element.querySelector("button").ariaLabel = `Remove ${name}`;
+    element.querySelector("button").ariaLabel = tr("Remove {name}", { name });
     element.querySelector("button").addEventListener("click", () => {
       this.#remove(item);
       item.abort?.();

@@ -1,18 +1,24 @@
 // Suggestions while somebody types `@name`, `#channel` or `:emoji` in a text field.
 
 import { request } from "../http.js";
+import { isComposing } from "../i18n.js";
 import { findEmoji, rememberEmoji } from "./emoji-data.js";
 
 const DELAY_MS = 80;
 const MAX_EMOJI = 8;
 // An emoji needs two characters, the first of which is no digit unless it is ":100": ":D" and "at 10 :30" are not meant as names.
-const BEGINNING = /(?<=^|[\s("'*_~])(?:[@#][\p{L}\p{M}\p{N}._-]{0,80}|:(?:[a-z+-][\w+-]{1,40}|100))$/iu;
+const EMOJI = /(?<=^|[\s("'*_~（])[:：](?:[\p{L}+-][\p{L}\p{M}\w+-]{1,40}|\p{sc=Han}|100)$/u;
+// A name can directly follow a script without spaces. A colon there is punctuation.
+const NAME = /(?<=^|[\s("'*_~“„«»¿¡（），：；！？\p{scx=Han}\p{scx=Hira}\p{scx=Kana}\p{sc=Thai}])[@#＠＃][\p{L}\p{M}\p{N}._-]{0,80}$/u;
+const WIDE = /[！-～]/g;
+const WIDE_OFFSET = 0xfee0;
 // These are written faces.
 const FACE = /^:-[a-z]$/i;
 
 // "#2" is rather a number than the beginning of a name, so Enter does not complete it unasked.
 const NUMBER = /^#\d+\.?$/;
 
+const narrowed = (text) => text.replace(WIDE, (sign) => String.fromCharCode(sign.charCodeAt(0) - WIDE_OFFSET));
 const beforeCaret = (field) => field.value.slice(0, field.selectionStart);
 
 /** Return whether the caret is in a block of code that has begun at the start of a line. */
@@ -25,8 +31,7 @@ export const isInCode = (field) => isInCodeBlock(field) || beforeCaret(field).sp
 
 /** Return whether a key in the field of a message sends it. */
 export function isSendKey(event) {
-  // Safari ends a composition before it reports the Enter that has ended it; only the key code tells.
-  if (event.key !== "Enter" || event.defaultPrevented || event.isComposing || event.keyCode === 229) {
+  if (event.key !== "Enter" || event.defaultPrevented || isComposing(event)) {
     return false;
   }
   // The keyboard of a phone has no Shift+Enter, so Enter has to begin a new line there.
@@ -68,7 +73,8 @@ export class Completion {
   }
 
   get #beginning() {
-    const found = isInCode(this.#field) ? "" : BEGINNING.exec(beforeCaret(this.#field).slice(-100))?.[0] ?? "";
+    const text = isInCode(this.#field) ? "" : beforeCaret(this.#field).slice(-100);
+    const found = narrowed((NAME.exec(text) ?? EMOJI.exec(text))?.[0] ?? "");
     return FACE.test(found) ? "" : found;
   }
 
@@ -115,7 +121,7 @@ export class Completion {
   }
 
   async #onKey(event) {
-    if (this.#list.hidden || event.isComposing || event.keyCode === 229) {
+    if (this.#list.hidden || isComposing(event)) {
       return;
     }
     const options = [...this.#list.children];

@@ -1,6 +1,7 @@
 // The form for a new message. It dispatches "chat-send" with the message, and gives that to the outbox.
 
 import { postJson, request } from "../http.js";
+import { tr, trn } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { AttachedFiles } from "./attached-files.js";
 import { Completion, isSendKey, replaceText } from "./completion.js";
@@ -139,11 +140,12 @@ class Composer {
     const excess = [...text].length - this.#limits.characters;
     this.#sendsAfterUploads = excess <= 0 && this.#files.isUploading;
     if (excess > 0) {
-      this.#showProblem(`This message is too long. Remove ${characters(excess)}, or attach the text as a file.`);
+      this.#showProblem(trn("This message is too long. Remove {count} character, or attach the text as a file.",
+        "This message is too long. Remove {count} characters, or attach the text as a file.", excess));
     } else if (this.#meeting) {
       this.#meeting.sends = true;
     } else if (this.#sendsAfterUploads) {
-      this.#showHint("The message is sent when its files are uploaded.");
+      this.#showHint(tr("The message is sent when its files are uploaded."));
     } else if (text || this.#files.stored.length) {
       const [channel, thread] = this.#place;
       const detail = { channel, thread, text, attachments: this.#files.stored, alsoToChannel: this.#alsoToChannel };
@@ -195,7 +197,7 @@ class Composer {
     }
     this.#saved = this.#files.stored;
     if (!saveDraft(...this.#place, { text: this.#field.value, attachments: this.#saved, alsoToChannel: this.#alsoToChannel })) {
-      this.#showProblem("The browser has no space for this draft. A reload would lose it.");
+      this.#showProblem(tr("The browser has no space for this draft. A reload would lose it."));
     }
     this.#showText();
   }
@@ -209,10 +211,10 @@ class Composer {
     }
     const left = this.#limits.characters - [...trimmed(field.value)].length;
     const counter = this.#form.querySelector(".composer-count");
-    counter.textContent = left > FEW_LEFT ? "" : `${characters(Math.abs(left))} ${left < 0 ? "too many" : "left"}`;
+    counter.textContent = left > FEW_LEFT ? "" : roomText(left);
     counter.classList.toggle("is-over", left < 0);
     clearTimeout(this.#hintTimer);
-    if ("isPrivate" in this.#form.dataset && field.value.includes("@")) {
+    if ("isPrivate" in this.#form.dataset && /[@＠]/.test(field.value)) {
       this.#hintTimer = setTimeout(() => this.#checkMentions(), HINT_DELAY_MS);
     } else {
       this.#showHint("");
@@ -249,7 +251,9 @@ class Composer {
 
 // As on the server, the first of several lines keeps its indentation.
 const trimmed = (text) => (text.trim().includes("\n") ? text.trimEnd().replace(/^\s*\n/, "") : text.trim());
-const characters = (count) => `${count.toLocaleString("en")} character${count === 1 ? "" : "s"}`;
+const roomText = (left) => (left < 0
+  ? trn("{count} character too many", "{count} characters too many", -left)
+  : trn("{count} character left", "{count} characters left", left));
 
 function composerOf(form) {
   if (!composers.has(form)) {

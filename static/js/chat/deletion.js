@@ -1,5 +1,6 @@
 // Deleting with "Undo". The server erases a message at once, so the request waits until it is too late to undo.
 
+import { tr } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { UNDO_MS, noticeCloser } from "./message-changes.js";
 import { ask, channelUrl } from "./requests.js";
@@ -28,7 +29,7 @@ export class Deletion {
     this.#waiting = id;
     this.#timer = setTimeout(() => this.#commit(), UNDO_MS);
     this.#setHidden(id, true);
-    showNotice("Message deleted", () => {
+    showNotice(tr("Message deleted"), () => {
       clearTimeout(this.#timer);
       this.#waiting = null;
       this.#setHidden(id, false);
@@ -48,7 +49,7 @@ export class Deletion {
       await ask(channelUrl(this.#channel, `messages/${id}/delete`), {}, { keepalive: true });
       await this.#onDeleted();
     } catch (error) {
-      showNotice(`The message was not deleted. ${error.message}`);
+      showNotice(tr("The message was not deleted. {reason}", { reason: error.message }));
     }
     // A message with replies stays, without its text.
     this.#setHidden(id, false);

@@ -1,6 +1,7 @@
 // All emoji with their names, loaded at the first use, and those that the user has chosen lately.
 
 import { getJson, userName } from "../http.js";
+import { language } from "../i18n.js";
 
 const RECENT = `chat-emoji-${userName}`;
 const MAX_RECENT = 16;
@@ -10,7 +11,8 @@ let loading = null;
 
 /** Return the groups, as { label, emoji: [{ emoji, names }] }. Throws RequestFailed. */
 export function emojiGroups() {
-  loading ??= getJson("/chat/emoji").then(
+  // The browser keeps the response, so each language has its own address.
+  loading ??= getJson(`/chat/emoji?language=${language}`).then(
     (groups) => Object.entries(groups).map(([label, all]) => ({
       label,
       emoji: all.map(([emoji, ...names]) => ({ emoji, names })),
@@ -25,8 +27,8 @@ export function emojiGroups() {
 
 /** Return the emoji with a name that contains a text, the best first, as { emoji, name }. */
 export async function findEmoji(text) {
-  const simplify = (name) => name.toLowerCase().replace(/(?<=.)[- ]+/g, "_");
-  const wanted = simplify(text.trim().replaceAll(":", ""));
+  const simplify = (name) => name.normalize("NFKD").replace(/[\u0300-\u036f]/g, "").toLowerCase().replaceAll("’", "'").replace(/(?<=.)[- ]+/g, "_");
+  const wanted = simplify(text.trim().replace(/[:：]/g, ""));
   const recent = recentEmoji();
   const found = [];
   for (const { emoji, names } of (await emojiGroups()).flatMap((group) => group.emoji)) {

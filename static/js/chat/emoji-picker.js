@@ -1,5 +1,6 @@
 // The dialog in which one chooses an emoji. Its styles are in css/chat-composer.css.
 
+import { isComposing, tr } from "../i18n.js";
 import { emojiGroups, findEmoji, recentEmoji, rememberEmoji } from "./emoji-data.js";
 
 const COLUMNS = 8;
@@ -14,9 +15,9 @@ function element(tag, properties, ...children) {
 
 class Picker {
   constructor() {
-    this.search = element("input", { type: "search", placeholder: "Search emoji", ariaLabel: "Search emoji", autocomplete: "off" });
+    this.search = element("input", { type: "search", placeholder: tr("Search emoji"), ariaLabel: tr("Search emoji"), autocomplete: "off" });
     this.list = element("div", { className: "emoji-list" });
-    this.dialog = element("dialog", { className: "emoji-picker", ariaLabel: "Emoji" }, this.search, this.list);
+    this.dialog = element("dialog", { className: "emoji-picker", ariaLabel: tr("Emoji") }, this.search, this.list);
     this.waiting = []; // Groups are added while scrolling, because 2,000 buttons take long to lay out.
     this.list.addEventListener("scroll", () => this.addGroup());
     this.search.addEventListener("input", () => this.fill());
@@ -40,7 +41,8 @@ class Picker {
     (dialog.autofocus ? dialog : this.search).focus();
     const { offsetWidth: width, offsetHeight: height } = dialog;
     const within = (position, most) => `${Math.max(MARGIN_PX, Math.min(position, most - MARGIN_PX))}px`;
-    dialog.style.left = within(box.right - width, innerWidth - width);
+    dialog.style.right = "auto";
+    dialog.style.left = within(document.dir === "rtl" ? box.left : box.right - width, innerWidth - width);
     dialog.style.top = within(box.top > height + 2 * MARGIN_PX ? box.top - height - MARGIN_PX : box.bottom, innerHeight - height);
     this.fill();
     await new Promise((resolve) => { dialog.addEventListener("close", resolve, { once: true }); });
@@ -53,7 +55,7 @@ class Picker {
   async fill() {
     const text = this.search.value;
     let groups = [];
-    let problem = "No emoji found.";
+    let problem = tr("No emoji found.");
     try {
       groups = await (text.trim() ? foundGroups(text) : allGroups());
     } catch (error) {
@@ -78,8 +80,9 @@ class Picker {
     event.stopPropagation(); // The shortcuts of the page do not apply here.
     const buttons = [...this.list.querySelectorAll("button")];
     const index = buttons.indexOf(event.target);
-    const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -COLUMNS, ArrowDown: COLUMNS }[event.key];
-    if (event.isComposing) {
+    const right = document.dir === "rtl" ? -1 : 1;
+    const step = { ArrowLeft: -right, ArrowRight: right, ArrowUp: -COLUMNS, ArrowDown: COLUMNS }[event.key];
+    if (isComposing(event)) {
       return;
     }
     if (event.key === "Escape") {
@@ -108,12 +111,12 @@ async function allGroups() {
   }));
   const all = groups.flatMap((group) => group.choices);
   const recent = recentEmoji().flatMap((emoji) => all.find((each) => each.emoji === emoji) ?? []);
-  return [{ label: "Often used", choices: recent }, ...groups];
+  return [{ label: tr("Often used"), choices: recent }, ...groups];
 }
 
 async function foundGroups(text) {
   const choices = (await findEmoji(text)).slice(0, MAX_FOUND);
-  return choices.length ? [{ label: "Results", choices }] : [];
+  return choices.length ? [{ label: tr("Results"), choices }] : [];
 }
 
 function section({ label, choices }) {

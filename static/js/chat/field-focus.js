@@ -16,7 +16,7 @@ function isWriting(event) {
     return key === "v" && !altKey;
   }
   const isUndo = key === "z" && document.querySelectorAll("[data-notice] button").length > 1;
-  return key === "Dead" || ([...key].length === 1 && !OTHER_KEYS.includes(key) && !isUndo);
+  return key === "Dead" || key === "Process" || ([...key].length === 1 && !OTHER_KEYS.includes(key) && !isUndo);
 }
 
 /** Give the focus to the field of the open thread, or else of the channel. Return whether it has got it. */

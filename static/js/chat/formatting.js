@@ -1,5 +1,6 @@
 // Formatting in the field of a message: the toolbar, its keys, and the links of pasted text. All of them only type Markdown.
 
+import { isComposing } from "../i18n.js";
 import { isInCode, replaceText } from "./completion.js";
 
 const MARKS = { bold: "**", italic: "_", strike: "~~", code: "`" };
@@ -149,7 +150,7 @@ export function addFormatting(field, place) {
     const key = event.key?.toLowerCase();
     // Without a selection, Ctrl+K opens the switcher.
     const format = key === "k" && !event.shiftKey && selected(field) ? "link" : (event.shiftKey ? SHIFTED_KEYS : KEYS)[key];
-    if (format && hasCommandKey(event)) {
+    if (format && hasCommandKey(event) && !isComposing(event)) {
       event.preventDefault();
       apply(format);
     }

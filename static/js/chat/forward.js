@@ -1,6 +1,7 @@
 // The action "Forward" of a message: one dialog asks where to, and the next one for a note.
 
 import { postJson } from "../http.js";
+import { tr } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { channelUrl } from "./requests.js";
 import { Switcher } from "./switcher.js";
@@ -36,7 +37,8 @@ picker.querySelector('[role="listbox"]').addEventListener("click", (event) => {
     chosen = { ...chosen, to, name };
     picker.close();
     form.reset();
-    form.querySelector("[data-target]").textContent = name;
+    const [before, after] = tr("Forward to {name}", { name: "\0" }).split("\0");
+  form.querySelector("h2").replaceChildren(before, Object.assign(document.createElement("bdi"), { textContent: name }), after);
     problem.hidden = true;
     dialog.showModal();
   }
@@ -57,13 +59,13 @@ form.addEventListener("submit", async (event) => {
     if (chosen === sent) {
       dialog.close();
     }
-    showNotice(`Forwarded to ${sent.name}`);
+    showNotice(tr("Forwarded to {name}", { name: sent.name }));
   } catch (error) {
     if (chosen === sent && dialog.open) {
       problem.textContent = error.message;
       problem.hidden = false;
     } else {
-      showNotice(`The message was not forwarded. ${error.message}`);
+      showNotice(tr("The message was not forwarded. {reason}", { reason: error.message }));
     }
   } finally {
     sent.isSending = false;

@@ -1,5 +1,6 @@
 // All pages of chat: the list of channels, the pane beside it, the switcher, their keys, and the height above an on-screen keyboard.
 
+import { isComposing } from "../i18n.js";
 import { Panes } from "./panes.js";
 import "./presence.js";
 import "./profile-card.js";
@@ -26,7 +27,7 @@ function listenToKeys(sidebar, switcher) {
   };
   document.addEventListener("keydown", (event) => {
     // Filling in a form automatically causes events without a key.
-    const action = event.key && !event.defaultPrevented && !document.querySelector("dialog[open]") && actionOf(event);
+    const action = event.key && !isComposing(event) && !event.defaultPrevented && !document.querySelector("dialog[open]") && actionOf(event);
     if (action) {
       event.preventDefault();
       action();

@@ -1,6 +1,7 @@
 // Reactions, pins and edits. They are shown at once, taken back if the server refuses them, and can be undone for a moment.
 
 import { userName } from "../http.js";
+import { tr } from "../i18n.js";
 import { act, hideNotice } from "../notice.js";
 import { partToChange } from "./message-elements.js";
 import { ask, channelUrl } from "./requests.js";
@@ -73,13 +74,13 @@ export class MessageChanges {
       states: [!isOn, isOn],
       show: (element, on) => showReaction(element, emoji, on),
       json: (on) => ({ emoji, on }),
-      text: isOn ? "Reaction added" : "Reaction removed",
+      text: isOn ? tr("Reaction added") : tr("Reaction removed"),
     });
   }
 
   pin(message) {
     const isOn = !("pinned" in message.dataset);
-    const text = isOn ? "Message pinned" : "Message unpinned";
+    const text = isOn ? tr("Message pinned") : tr("Message unpinned");
     return this.#change(message.dataset.id, "/pin", "", { states: [!isOn, isOn], show: showPin, json: (on) => ({ on }), text });
   }
 
@@ -91,7 +92,7 @@ export class MessageChanges {
       partToChange(element, ".message-content").querySelector(".message-text")?.replaceWith(shown);
     };
     const json = (text) => ({ text });
-    return this.#change(message.dataset.id, "", "", { states: [before, after], show, json, text: "Message edited" });
+    return this.#change(message.dataset.id, "", "", { states: [before, after], show, json, text: tr("Message edited") });
   }
 
   /** Return the text of a message as it was typed. Throws RequestFailed. */

@@ -1,5 +1,7 @@
 // How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
 
+import { tr, trc } from "../i18n.js";
+
 const MARGIN_PX = 8;
 
 export class MessageControls {
@@ -66,11 +68,12 @@ export class MessageControls {
     const message = this.#toolbar.parentElement;
     this.#menuMessage = message;
     this.#offer(menu, message);
-    menu.querySelector('[data-action="pin"] span').textContent = "pinned" in message.dataset ? "Unpin" : "Pin";
+    menu.querySelector('[data-action="pin"] span').textContent = "pinned" in message.dataset ? tr("Unpin") : trc("verb", "Pin");
     document.dispatchEvent(new CustomEvent("chat-menu", { detail: { message, menu, channel: this.#timeline.dataset.channel } }));
-    const { top, bottom, right } = this.#toolbar.getBoundingClientRect();
+    const { top, bottom, left, right } = this.#toolbar.getBoundingClientRect();
     const [above, below] = top > innerHeight / 2 ? ["auto", `${innerHeight - top}px`] : [`${bottom}px`, "auto"];
-    menu.style.inset = `${above} ${Math.max(MARGIN_PX, innerWidth - right)}px ${below} auto`;
+    menu.style.insetBlock = `${above} ${below}`;
+    menu.style.insetInline = `auto ${Math.max(MARGIN_PX, document.dir === "rtl" ? left : innerWidth - right)}px`;
   }
 
   #click({ target }) {

@@ -1,6 +1,7 @@
 // The form that edits a message in its place. Its text survives a reload.
 
 import { userName } from "../http.js";
+import { isComposing, tr } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { Completion, isSendKey } from "./completion.js";
 import { addFormatting } from "./formatting.js";
@@ -16,7 +17,7 @@ function typed(text, key) {
 
 function tellUnsaved(source, text) {
   if (text.trimEnd() !== source) {
-    showNotice(`Your edit was not saved: ${text}`);
+    showNotice(tr("Your edit was not saved: {text}", { text }));
   }
 }
 
@@ -136,7 +137,7 @@ export class MessageEditor {
   }
 
   #press(event) {
-    if (event.key === "Escape" && !event.defaultPrevented && !event.isComposing && event.keyCode !== 229) {
+    if (event.key === "Escape" && !event.defaultPrevented && !isComposing(event)) {
       event.preventDefault();
       this.#close();
     } else if (this.#field.readOnly && event.target === this.#field) {

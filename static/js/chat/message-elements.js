@@ -1,6 +1,7 @@
 // The elements of messages. The server renders them once for all readers, so what depends on the reader is added here.
 
 import { userName } from "../http.js";
+import { trc } from "../i18n.js";
 import { dayText, localizeTimes } from "../times.js";
 
 // As in chat/message.html
@@ -85,7 +86,7 @@ export function arrange(list, firstUnread) {
     const isNewDay = !previous || day !== dayOf(previous, quarter);
     const wanted = [];
     if (message === firstUnread) {
-      wanted.push(["p", "separator new-line", "New"]);
+      wanted.push(["p", "separator new-line", trc("unread messages", "New")]);
     }
     if (isNewDay) {
       wanted.push(["h2", "separator", day]);

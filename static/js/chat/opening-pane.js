@@ -1,5 +1,6 @@
 // The pane while its page is loaded. What the user writes meanwhile belongs to the channel that they have chosen.
 
+import { tr, trc } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { isSendKey } from "./completion.js";
 import { activate, prepareComposer } from "./composer.js";
@@ -37,7 +38,7 @@ export class OpeningPane {
       this.element.querySelector(".message-writing").remove();
     }
     if (this.channel && !this.channel.startsWith("D")) {
-      this.#form.elements.text.placeholder = `Message #${link.dataset.names}`;
+      this.#form.elements.text.placeholder = trc("verb", "Message #{channel}", { channel: link.dataset.names });
     }
     this.element.addEventListener("chat-send", ({ detail }) => {
       this.#showWaiting(detail);
@@ -80,7 +81,7 @@ export class OpeningPane {
     const form = [...page?.querySelectorAll("main > .channel form.composer") ?? []].at(-1);
     field.value = "";
     if (!form) {
-      showNotice(`You cannot write there. Not sent: ${[...texts, rest].join(" ").trim()}`);
+      showNotice(tr("You cannot write there. Not sent: {text}", { text: [...texts, rest].join(" ").trim() }));
       return;
     }
     const [{ channel }, thread] = [form.dataset, form.elements.thread.value];

@@ -4,6 +4,7 @@
 // message is stored once, also if two tabs send it.
 
 import { userName } from "../http.js";
+import { tr } from "../i18n.js";
 import { showNotice } from "../notice.js";
 import { channelUrl, insist } from "./requests.js";
 
@@ -67,9 +68,9 @@ class Outbox extends EventTarget {
     const entry = { id: newId(), channel, thread, text, attachments, alsoToChannel, createdMs };
     this.#written.add(entry);
     if (this.entriesOf(channel).length >= MAX_WAITING) {
-      const problem = `${MAX_WAITING} messages are still waiting to be sent. Please try again later.`;
+      const problem = tr("{limit} messages are still waiting to be sent. Please try again later.", { limit: MAX_WAITING });
       if (this.#tell("refused", { entry, problem })) {
-        showNotice(`${problem} Not sent: ${text}`);
+        showNotice(tr("{problem} Not sent: {text}", { problem, text }));
       }
       return;
     }
@@ -110,7 +111,7 @@ class Outbox extends EventTarget {
   async #deliver(entry) {
     const { id, channel, thread, text, attachments, alsoToChannel, createdMs } = entry;
     if (Date.now() - createdMs > MAX_AGE_DAYS * 24 * 3600 * 1000) {
-      this.#refuse(entry, "This message may not have been sent. Please check, and send it again if it is missing.");
+      this.#refuse(entry, tr("This message may not have been sent. Please check, and send it again if it is missing."));
       return;
     }
     let change;
@@ -143,7 +144,7 @@ class Outbox extends EventTarget {
     this.#entries.delete(entry.id); // It stays in the storage until its channel is open.
     this.#refused.add(entry.id);
     if (this.#written.has(entry)) {
-      showNotice(`${problem} Not sent: ${entry.text}`);
+      showNotice(tr("{problem} Not sent: {text}", { problem, text: entry.text }));
     }
   }
 

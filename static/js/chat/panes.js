@@ -5,6 +5,7 @@
 
 import { subscribe } from "../events.js";
 import { RequestFailed, fetchWatched } from "../http.js";
+import { tr } from "../i18n.js";
 import { Navigation, isPlainClick, parsePage } from "../navigation.js";
 import { activate, takeSelection } from "./composer.js";
 import { focusField } from "./field-focus.js";
@@ -22,9 +23,9 @@ const edition = (page) => `${page.querySelector('script[src*="chat/frame"]')?.ge
 /** Return `{page, url}` after redirects. "Channel not found" is a page, too. Throws RequestFailed. */
 async function fetchPane(url, signal) {
   const response = await fetchWatched(url, { signal, isRepeatable: true, headers: { accept: "text/html" } });
-  const page = parsePage(await response.text().catch(() => { throw new RequestFailed(0, "The connection was lost."); }));
+  const page = parsePage(await response.text().catch(() => { throw new RequestFailed(0, tr("The connection was lost.")); }));
   if (!page.querySelector("main > .channel")) {
-    throw new RequestFailed(response.status, `The server responded with status ${response.status}.`);
+    throw new RequestFailed(response.status, tr("The server responded with status {status}.", { status: response.status }));
   }
   return { page, url: response.redirected ? response.url : null };
 }

@@ -2,10 +2,12 @@
 
 import { subscribe } from "../events.js";
 import { getJson, userName } from "../http.js";
+import { tr } from "../i18n.js";
 
 const TYPING_MS = 6000;
 
 function showWhoIsOnline() {
+  document.documentElement.style.setProperty("--online-text", JSON.stringify(tr("online")));
   let online = new Set();
   const mark = (root) => {
     for (const element of [root, ...root.querySelectorAll("[data-presence]")]) {
@@ -34,9 +36,13 @@ function showWhoIsOnline() {
 
 function sentence(labels) {
   if (labels.length > 2) {
-    return "Several people are typing…";
+    return tr("Several people are typing…");
   }
-  return labels.length === 0 ? "" : `${labels.join(" and ")} ${labels.length === 1 ? "is" : "are"} typing…`;
+  const [name, other] = labels;
+  if (other) {
+    return tr("{name} and {other} are typing…", { name, other });
+  }
+  return name ? tr("{name} is typing…", { name }) : "";
 }
 
 export function showWhoIsTyping(line, signal) {

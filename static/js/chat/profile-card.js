@@ -15,10 +15,10 @@ const card = document.getElementById("profile-card");
 let opener = null;
 
 function place() {
-  const { top, bottom, left } = opener.getBoundingClientRect();
+  const { top, bottom, left, right } = opener.getBoundingClientRect();
   const { offsetWidth: width, offsetHeight: height } = card;
   const within = (position, most) => `${Math.max(MARGIN_PX, Math.min(position, most - MARGIN_PX))}px`;
-  card.style.left = within(left, innerWidth - width);
+  card.style.left = within(document.dir === "rtl" ? right - width : left, innerWidth - width);
   card.style.top = within(bottom + height + 2 * MARGIN_PX < innerHeight ? bottom + MARGIN_PX : top - height - MARGIN_PX, innerHeight - height);
 }
 

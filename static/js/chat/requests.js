@@ -1,6 +1,7 @@
 // Requests of the list of messages: with a time limit, and repeated while the server cannot be reached.
 
 import { RequestFailed, request } from "../http.js";
+import { tr } from "../i18n.js";
 
 const TIMEOUT_MS = 20_000;
 const MIN_PAUSE_MS = 500;
@@ -16,7 +17,7 @@ export async function ask(url, json, options = {}) {
     return await response.json();
   } catch (error) {
     // Other errors mean that the response was cut off.
-    throw error instanceof RequestFailed ? error : new RequestFailed(0, "The server cannot be reached.");
+    throw error instanceof RequestFailed ? error : new RequestFailed(0, tr("The server cannot be reached."));
   }
 }
 

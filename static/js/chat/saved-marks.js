@@ -1,6 +1,7 @@
 // Marks the messages that the user has saved. Pages are the same for all readers, so this asks for their list.
 
 import { request } from "../http.js";
+import { tr } from "../i18n.js";
 import { afterActions } from "../notice.js";
 
 let saved = new Map(); // "CHANNEL/ID" -> the time of its coming reminder, or null
@@ -47,7 +48,7 @@ async function load() {
 
 document.addEventListener("chat-shown", ({ detail }) => mark(detail.message));
 document.addEventListener("chat-menu", ({ detail: { message, menu, channel } }) => {
-  menu.querySelector('[data-action="save"] span').textContent = savingOf(channel, message.dataset.id) ? "Remove from Saved" : "Save for later";
+  menu.querySelector('[data-action="save"] span').textContent = savingOf(channel, message.dataset.id) ? tr("Remove from Saved") : tr("Save for later");
 });
 // The list may have changed in another tab, or on another device.
 document.addEventListener("visibilitychange", () => document.hidden || load());

@@ -1,6 +1,7 @@
 // The actions "Save for later" and "Remind me" of a message.
 
 import { postForm } from "../http.js";
+import { tr } from "../i18n.js";
 import { act, showNotice } from "../notice.js";
 import { showTime } from "../times.js";
 import { savingOf, showSaved } from "./saved-marks.js";
@@ -48,13 +49,13 @@ form.addEventListener("submit", async (event) => {
     }
     showSaved(channel, message, new Date(answer.remind_at * 1000).toISOString());
     const undo = () => act({ ...removalOf(channel, message), send: () => remove(channel, message) });
-    showNotice(`You will be reminded on ${text.textContent}.`, answer.is_new ? undo : undefined);
+    showNotice(tr("You will be reminded on {time}.", { time: text.textContent }), answer.is_new ? undo : undefined);
     onSet();
   } catch (error) {
     problem.textContent = error.message;
     problem.hidden = false;
     if (!dialog.open) {
-      showNotice(`The reminder was not set. ${error.message}`);
+      showNotice(tr("The reminder was not set. {reason}", { reason: error.message }));
     }
   }
 });
@@ -65,13 +66,13 @@ document.addEventListener("chat-action", ({ detail: { action, message, channel }
   if (action === "remind") {
     remind(channel, id);
   } else if (action === "save" && saving) {
-    act({ ...removalOf(channel, id), send: () => remove(channel, id), text: "Removed from Saved", undo: () => save(channel, id, saving) });
+    act({ ...removalOf(channel, id), send: () => remove(channel, id), text: tr("Removed from Saved"), undo: () => save(channel, id, saving) });
   } else if (action === "save") {
     act({
       apply: () => showSaved(channel, id, null),
       revert: () => showSaved(channel, id, undefined),
       send: () => save(channel, id),
-      text: "Saved for later",
+      text: tr("Saved for later"),
       undo: (answer) => answer.is_new && remove(channel, id),
     });
   }

@@ -1,6 +1,7 @@
 // The dialog that leads to a channel or person. The user's own channels are found at once; the server adds the others.
 
 import { request } from "../http.js";
+import { isComposing, tr } from "../i18n.js";
 import { replaceText } from "./completion.js";
 
 const DELAY_MS = 100;
@@ -49,11 +50,14 @@ export class Switcher {
   }
 
   async #onKey(event) {
+    if (isComposing(event)) {
+      return;
+    }
     const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
     if (step) {
       event.preventDefault();
       this.#select(this.#selected + step);
-    } else if (event.key === "Enter" && !event.isComposing) {
+    } else if (event.key === "Enter") {
       event.preventDefault();
       if (this.#isChosen) {
         this.#input.value += SENT;
@@ -85,7 +89,7 @@ export class Switcher {
   }
 
   #search() {
-    const text = this.#input.value.trim().replace(/^[#@]/, "");
+    const text = this.#input.value.trim().replace(/^[#@＃＠]/, "");
     this.#latest += 1;
     this.#options.replaceChildren();
     this.#status.textContent = "";
@@ -126,7 +130,7 @@ export class Switcher {
     if (number === this.#latest) {
       this.#add([...template.content.children, ...last]);
       this.#select(this.#selected);
-      this.#status.textContent = problem || (this.#options.firstElementChild ? "" : "No channel or person has this name.");
+      this.#status.textContent = problem || (this.#options.firstElementChild ? "" : tr("No channel or person has this name."));
     }
   }
 

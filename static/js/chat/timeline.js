@@ -1,5 +1,6 @@
 // The messages of a channel's page. This module connects the lists with the feed, the outbox and the user's actions.
 
+import { isComposing, tr } from "../i18n.js";
 import { isPlainClick } from "../navigation.js";
 import { showNotice } from "../notice.js";
 import { restore } from "./composer.js";
@@ -218,7 +219,7 @@ export class Timeline {
     if (form) {
       restore(form, entry, problem);
     } else {
-      showNotice(`${problem} Not sent: ${entry.text}`);
+      showNotice(tr("{problem} Not sent: {text}", { problem, text: entry.text }));
     }
   }
 
@@ -239,7 +240,7 @@ export class Timeline {
     this.#root.addEventListener("keydown", (event) => this.#editLast(event));
     // On the window, so that a list of suggestions or an editor gets the key first.
     addEventListener("keydown", (event) => {
-      const isFree = !event.defaultPrevented && !event.isComposing && !document.querySelector(":popover-open, dialog[open]");
+      const isFree = !event.defaultPrevented && !isComposing(event) && !document.querySelector(":popover-open, dialog[open]");
       if (event.key === "Escape" && isFree && this.#panel.element?.contains(event.target)) {
         this.#go();
       }
@@ -280,7 +281,7 @@ export class Timeline {
     }
     this.#root.querySelector(".is-linked")?.classList.remove("is-linked");
     if (!message) {
-      showNotice("This message has been deleted.");
+      showNotice(tr("This message has been deleted."));
       return;
     }
     message.classList.add("is-linked");
@@ -314,7 +315,7 @@ export class Timeline {
   }
 
   #editLast(event) {
-    const isPlain = !(event.defaultPrevented || event.isComposing || event.ctrlKey || event.metaKey || event.altKey || event.shiftKey);
+    const isPlain = !(event.defaultPrevented || isComposing(event) || event.ctrlKey || event.metaKey || event.altKey || event.shiftKey);
     const list = this.#lists.find((each) => composerOf(each)?.contains(event.target));
     if (event.key === "ArrowUp" && isPlain && list && event.target.matches("textarea") && !event.target.value) {
       const message = list.messages.findLast((each) => each.matches(".is-own:not([hidden], [data-deleted])"));
@@ -356,6 +357,6 @@ async function attempt(action) {
 
 async function copy(link) {
   await navigator.clipboard.writeText(link);
-  showNotice("Link copied");
+  showNotice(tr("Link copied"));
   setTimeout(noticeCloser(), NOTICE_MS);
 }

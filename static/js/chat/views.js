@@ -1,6 +1,7 @@
 // The pages "Threads" and "Saved", and the marks for what is new in threads. All pages of chat load this module.
 
 import { postForm } from "../http.js";
+import { tr } from "../i18n.js";
 import { loadPage } from "../navigation.js";
 import { act } from "../notice.js";
 import { localizeTimes } from "../times.js";
@@ -12,6 +13,8 @@ import { remind, removalOf, save } from "./saving.js";
 let threads = new Set(); // "CHANNEL/ROOT"
 let lastKeys = null;
 let latest = 0; // number of the latest request for the page
+
+document.documentElement.style.setProperty("--new-replies-text", JSON.stringify(tr("new replies")));
 
 const view = () => document.querySelector("[data-view]");
 
@@ -27,7 +30,7 @@ function markThread(message) {
   if (link) {
     const isNew = threads.has(`${channel}/${message.dataset.id}`);
     link.classList.toggle("has-news", isNew);
-    link.ariaDescription = isNew ? "New for you" : null;
+    link.ariaDescription = isNew ? tr("New for you") : null;
   }
 }
 
@@ -71,7 +74,7 @@ function removeSaved(card, send) {
       mark.revert();
     },
     send,
-    text: "Removed from Saved",
+    text: tr("Removed from Saved"),
     undo: () => save(...place.split("/"), time).then(refresh),
   });
 }

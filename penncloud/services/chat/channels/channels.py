@@ -15,6 +15,7 @@ from typing import Final, TypedDict, Unpack
 from attrs import evolve
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import Column, Row
@@ -82,11 +83,13 @@ def channel_name(typed: str) -> str:
     text = unicodedata.normalize("NFKC", typed).strip().lstrip("#").strip().lower()
     name = re.sub(r"\s*-\s*|\s+", "-", text)
     if not 0 < len(name) <= MAX_NAME_CHARACTERS:
-        raise BadChannel(f"The name of a channel has 1 to {MAX_NAME_CHARACTERS} characters.")
+        raise BadChannel(
+            tr("The name of a channel has 1 to {limit} characters.", limit=MAX_NAME_CHARACTERS)
+        )
     is_plain = all(x in "-_." or unicodedata.category(x)[0] in "LMN" for x in name)
     if not is_plain or not any(map(str.isalnum, name)):
         raise BadChannel(
-            "The name of a channel has letters and digits, and may have “-”, “_” and “.”."
+            tr("The name of a channel has letters and digits, and may have “-”, “_” and “.”.")
         )
     return name
 
@@ -168,7 +171,10 @@ class Channels:
         people = tuple(sorted({user, *others}))
         if len(people) > MAX_DIRECT_PEOPLE:
             raise BadChannel(
-                f"A conversation has at most {MAX_DIRECT_PEOPLE} people. Create a private channel instead."
+                tr(
+                    "A conversation has at most {limit} people. Create a private channel instead.",
+                    limit=MAX_DIRECT_PEOPLE,
+                )
             )
         await self._check_accounts(people)
         column = by_people(people)
@@ -217,15 +223,15 @@ class Channels:
             return await _change(channel_row(self._table, old.id), old.id, fields)
         manager = await access.require(Manage)
         if old.is_general and changed != {"topic"}:
-            raise BadChannel("Only the topic of #general can be changed.")
+            raise BadChannel(tr("Only the topic of #general can be changed."))
         if old.group and changed & {"is_private", "managers"}:
             raise BadChannel(
-                "The channel of a group is private, and has the managers of the group."
+                tr("The channel of a group is private, and has the managers of the group.")
             )
         if "managers" in changed:
             members = {each async for each in self.members(old)}
             if strangers := set(changes["managers"]) - members:
-                raise BadChannel(f"{min(strangers)} is not a member of this channel.")
+                raise BadChannel(tr("{name} is not a member of this channel.", name=min(strangers)))
         if "name" in changed:
             await self._claim_name(changes["name"], old.id)
         new = await _change(manager.writable_row(), old.id, fields)
@@ -276,7 +282,7 @@ class Channels:
         """Remove a member. Only managers may remove other users. Raises BadChannel, NotAllowed."""
         channel = access.channel
         _check_own_members(channel)
-        refusal = "Only the managers of this channel can remove members."
+        refusal = tr("Only the managers of this channel can remove members.")
         is_audited = user != access.user and (await access.require(Manage, refusal)).is_audited()
         if not is_valid_name(user):
             return
@@ -284,7 +290,7 @@ class Channels:
             first = await channel_row(self._table, channel.id).take(MEMBERS, 2)
             if first.keys() == [user]:
                 raise BadChannel(
-                    "The last member cannot leave a private channel. Archive it first."
+                    tr("The last member cannot leave a private channel. Archive it first.")
                 )
         await self.drop_member(channel, user)
         if is_audited:
@@ -323,7 +329,11 @@ class Channels:
         if operations:
             await row.mutate([info.if_unchanged(), *operations])
         if successor and not channel.is_archived:
-            await self._notify(channel, successor, f"You have become a manager of #{channel.name}")
+            await self._notify(
+                channel,
+                successor,
+                tr("You have become a manager of #{channel}", channel=channel.name),
+            )
         return bool(member)
 
     @retry_on_conflict
@@ -368,8 +378,12 @@ class Channels:
 
     async def _notify_added(self, channel: Channel, user: str, *, actor: str) -> None:
         if actor != user:
-            who = (await self._people.get(actor)).label if actor else "An administrator"
-            await self._notify(channel, user, f"{who} added you to #{channel.name}", actor)
+            if actor:
+                name = (await self._people.get(actor)).label
+                title = tr("{name} added you to #{channel}", name=name, channel=channel.name)
+            else:
+                title = tr("An administrator added you to #{channel}", channel=channel.name)
+            await self._notify(channel, user, title, actor)
 
     async def _notify(self, channel: Channel, user: str, title: str, actor: str = "") -> None:
         await self._lists.set_new(unchecked_access(self._table, channel, user))
@@ -407,7 +421,7 @@ class Channels:
         for name in names:
             check_not_foreign(name, NoSuchAccount)
             if (await get_account(self._table, name)).is_leaving:
-                raise NoSuchAccount(f"The account {name} is being deleted.")
+                raise NoSuchAccount(tr("The account {name} is being deleted.", name=name))
 
     def _new_id(self, letter: str) -> str:
         return letter + self._environment.entropy(6).hex().upper()
@@ -426,19 +440,21 @@ async def _change(row: Row, channel_id: str, fields: dict[str, object]) -> Chann
 
 def _check_own_members(channel: Channel) -> None:
     if channel.is_general:
-        raise BadChannel("Everybody is in #general. You can mute it.")
+        raise BadChannel(tr("Everybody is in #general. You can mute it."))
     if channel.group:
-        raise BadChannel(f"This channel has the members of the group {channel.group}.")
+        raise BadChannel(
+            tr("This channel has the members of the group {group}.", group=channel.group)
+        )
     if channel.is_direct:
-        raise BadChannel("The people of a conversation cannot change. Start a new one.")
+        raise BadChannel(tr("The people of a conversation cannot change. Start a new one."))
 
 
 def _taken(name: str) -> ChannelNameTaken:
-    return ChannelNameTaken(f"There is already a channel #{name}.")
+    return ChannelNameTaken(tr("There is already a channel #{channel}.", channel=name))
 
 
 def _topic(typed: str) -> str:
     topic = " ".join(typed.split())
     if len(topic) > MAX_TOPIC_CHARACTERS:
-        raise BadChannel(f"A topic has at most {MAX_TOPIC_CHARACTERS} characters.")
+        raise BadChannel(tr("A topic has at most {limit} characters.", limit=MAX_TOPIC_CHARACTERS))
     return topic

@@ -19,6 +19,7 @@ import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.notifications import Notifications
@@ -176,7 +177,11 @@ class Lists:
             return
         if not await self._make_room(user, entries):
             raise BadChannel(
-                f"{user} is in {MAX_CHANNELS_PER_USER} channels and conversations, which is the limit."
+                tr(
+                    "{user} is in {limit} channels and conversations, which is the limit.",
+                    user=user,
+                    limit=MAX_CHANNELS_PER_USER,
+                )
             )
         read_id, read_count = await self._end(channel)
         entry = Entry(read_id, read_count, is_closed=is_closed)

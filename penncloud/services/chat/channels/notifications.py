@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.notifications import (
     Current,
@@ -30,11 +31,11 @@ from penncloud.services.chat.model import Message
 from penncloud.services.chat.text.markup import plain_text
 from penncloud.store.table import Table
 
-MENTION: Final = Kind("mention", "Mentions")
-DIRECT: Final = Kind("direct", "Direct messages")
-REPLY: Final = Kind("reply", "Replies in your threads")
-ALL_MESSAGES: Final = Kind("channel", "Channels that notify of all messages", is_mailed=False)
-REMINDER: Final = Kind("saved_message", "Reminders of saved messages", is_mailed=False)
+MENTION: Final = Kind("mention", tr("Mentions"))
+DIRECT: Final = Kind("direct", tr("Direct messages"))
+REPLY: Final = Kind("reply", tr("Replies in your threads"))
+ALL_MESSAGES: Final = Kind("channel", tr("Channels that notify of all messages"), is_mailed=False)
+REMINDER: Final = Kind("saved_message", tr("Reminders of saved messages"), is_mailed=False)
 _REMINDERS: Final = "chat/reminder/"
 # Ends the key for a mention that an edit has added. It is new even if the message has been read.
 EDITED: Final = "/edited"

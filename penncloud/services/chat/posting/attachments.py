@@ -27,7 +27,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.blobs import BlobRef, Blobs, UploadExpired
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
@@ -66,14 +66,16 @@ _NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u206
 
 class NoSuchAttachment(PennCloudError):
     def __init__(self) -> None:
-        super().__init__("This file does not exist, or its message has been deleted.")
+        super().__init__(tr("This file does not exist, or its message has been deleted."))
 
 
 class AttachmentTooLarge(PennCloudError):
     def __init__(self) -> None:
         super().__init__(
-            f"Files in chat can have at most {size_text(MAX_ATTACHMENT_BYTES)}."
-            " Put it into Files, and share it from there."
+            tr(
+                "Files in chat can have at most {limit}. Put it into Files, and share it from there.",
+                limit=Size(MAX_ATTACHMENT_BYTES),
+            )
         )
 
 
@@ -200,7 +202,7 @@ class Attachments:
         Raises BadMessage.
         """
         if len(ids) > MAX_ATTACHMENTS:
-            raise BadMessage(f"A message can have at most {MAX_ATTACHMENTS} files.")
+            raise BadMessage(tr("A message can have at most {limit} files.", limit=MAX_ATTACHMENTS))
         attachments = []
         operations: list[SubOperation] = []
         for id in dict.fromkeys(ids):
@@ -208,7 +210,7 @@ class Attachments:
                 slot, file = await self._unsent(access, id)
             except NoSuchAttachment as error:
                 raise BadMessage(
-                    "An attached file has expired or was already sent. Attach it again."
+                    tr("An attached file has expired or was already sent. Attach it again.")
                 ) from error
             attachments.append(file.attachment)
             operations += [*slot.replace(None), _FILES[id].put(file)]
@@ -299,7 +301,7 @@ class Attachments:
         """Return the usage of a user with the attachments as another part."""
         usage, used = await both(self._quotas.room(user), self.used_bytes(user))
         parts = {**usage.parts, "chat": used}
-        return Usage(parts, usage.quota, {**usage.labels, "chat": "files in chat"})
+        return Usage(parts, usage.quota, {**usage.labels, "chat": tr("files in chat")})
 
     async def _count(self, channel_id: str, file: StoredFile, maximum: int) -> None:
         size = max(file.blob.size, MIN_COUNTED_BYTES)

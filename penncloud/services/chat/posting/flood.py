@@ -8,6 +8,7 @@ from typing import Final
 from twisted.internet.task import deferLater
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.chat.access import Access, open_channel
@@ -24,7 +25,7 @@ _MAX_REMEMBERED: Final = 20_000
 class TooManyMessages(TooManyAttempts):
     """The sender has to wait."""
 
-    advice = "You are sending messages too fast. Wait a moment, and try again."
+    advice = tr("You are sending messages too fast. Wait a moment, and try again.")
 
 
 class FloodLimit:
@@ -66,5 +67,5 @@ async def wait_for_turn(common: Common, access: Access[Read], wait_s: float) -> 
     await deferLater(clock, max(0, turn_at - clock.seconds()))
     account = await find_unrevoked(table, access.user)
     if account is None or account.disabled or await revocation_id(table, access.user) != revoked:
-        raise NotAllowed("Your login has ended.")
+        raise NotAllowed(tr("Your login has ended."))
     return await open_channel(table, access.user, access.channel.id)

@@ -8,6 +8,7 @@ from contextlib import aclosing, suppress
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import Attachment, Message, NoSuchMessage
@@ -30,9 +31,9 @@ class Forwarding:
         if message.is_deleted:
             raise NoSuchMessage
         name = message.shown_as or (await self._people.get(message.author)).label
-        label = re.sub(r"[\\`*_~\[\]]", r"\\\g<0>", name)
+        label = re.sub(r"[\\`*_~\[\]]", r"\\\g<0>", translate(tr("{name} wrote:", name=name)))
         lines = [
-            f"[{label} wrote:]({source.channel.url(message.id)})",
+            f"[{label}]({source.channel.url(message.id)})",
             "",
             *message.text.split("\n"),
         ]

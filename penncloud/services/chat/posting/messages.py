@@ -17,6 +17,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.typed_text import with_newlines
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Column
@@ -113,7 +114,7 @@ class Messages:
         """
         text = _checked_text(text, may_be_empty=bool(attachments or quote))
         if not _CLIENT_ID.fullmatch(client_id):
-            raise BadMessage("The message has no valid id.")
+            raise BadMessage(tr("The message has no valid id."))
         # A webhook has its own limit.
         editor = await self._begin(access, is_limited=not shown_as)
         names = await resolve_names(self._table, access.user, text)
@@ -193,7 +194,7 @@ class Messages:
             return None
         message = await row.get(message_column(posted_id(sent.version, sent.value)))
         if message is None:
-            raise BadMessage("This message has been deleted.")
+            raise BadMessage(tr("This message has been deleted."))
         return message
 
     async def edit(self, access: Access[Read], message_id: str, text: str) -> Message:
@@ -210,7 +211,7 @@ class Messages:
     async def _edit(self, access: Access[Edit], message_id: str, text: str) -> Message:
         message, unchanged = await self._read(access, message_id)
         if message.author != access.user:
-            raise NotAllowed("You can only edit your own messages.")
+            raise NotAllowed(tr("You can only edit your own messages."))
         text = _checked_text(text, may_be_empty=bool(message.attachments))
         if message.text == text:
             return message
@@ -235,7 +236,7 @@ class Messages:
         message, unchanged = await self._read(access, message_id)
         is_audited = False
         if message.author != access.user:
-            manager = await access.require(Manage, "You can only delete your own messages.")
+            manager = await access.require(Manage, tr("You can only delete your own messages."))
             is_audited = with_twin and manager.is_audited()
         # The twin is first, so that a request that is repeated after a crash still finds its message.
         if with_twin and message.twin:
@@ -287,7 +288,7 @@ class Messages:
         """
         standard = one_emoji(emoji) or emoji_for(emoji[:100])
         if standard is None and is_on:
-            raise BadMessage("A reaction is one emoji.")
+            raise BadMessage(tr("A reaction is one emoji."))
         emoji = standard or emoji
         editor = await self._begin(access)
         return await self._react(editor, message_id, emoji, is_on)
@@ -301,7 +302,9 @@ class Messages:
         if (access.user in users) == is_on:
             return message
         if not users and len(message.reactions) >= MAX_REACTIONS:
-            raise BadMessage(f"A message can have at most {MAX_REACTIONS} different reactions.")
+            raise BadMessage(
+                tr("A message can have at most {limit} different reactions.", limit=MAX_REACTIONS)
+            )
         users = (*users, access.user) if is_on else tuple(x for x in users if x != access.user)
         reactions = {
             key: each for key, each in (message.reactions | {emoji: users}).items() if each
@@ -315,7 +318,9 @@ class Messages:
         try:
             return await self._pin(editor, message_id, is_on)
         except LimitExceeded as error:
-            raise BadMessage(f"A channel can have at most {MAX_PINS} pinned messages.") from error
+            raise BadMessage(
+                tr("A channel can have at most {limit} pinned messages.", limit=MAX_PINS)
+            ) from error
 
     @retry_on_conflict
     async def _pin(self, access: Access[Edit], message_id: str, is_on: bool) -> Message:
@@ -351,16 +356,16 @@ class Messages:
 def _checked_text(typed: str, *, may_be_empty: bool) -> str:
     text = clean_text(typed)
     if not text and not may_be_empty:
-        raise BadMessage("The message is empty.")
+        raise BadMessage(tr("The message is empty."))
     if len(text) > MAX_CHARACTERS:
-        raise BadMessage(f"Messages can have at most {MAX_CHARACTERS} characters.")
+        raise BadMessage(tr("Messages can have at most {limit} characters.", limit=MAX_CHARACTERS))
     return text
 
 
 def _with_quote(text: str, quote: str) -> str:
     whole = clean_text(f"{text}\n\n{quote}")
     if len(text) > MAX_CHARACTERS // 2 and len(whole) > MAX_CHARACTERS:
-        raise BadMessage("Your note leaves too little room for the message. Shorten it.")
+        raise BadMessage(tr("Your note leaves too little room for the message. Shorten it."))
     return whole if len(whole) <= MAX_CHARACTERS else whole[: MAX_CHARACTERS - 1] + "…"
 
 

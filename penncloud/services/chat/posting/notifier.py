@@ -16,6 +16,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.notifications import Kind, Notification
@@ -222,7 +223,18 @@ def _id_before(reply: Message) -> str:
 
 
 def _title(kind: Kind, channel: Channel, name: str) -> str:
-    deed = {MENTION: " mentioned you", REPLY: " replied"}.get(kind, "")
     if not channel.is_direct:
-        return f"{name}{deed} in #{channel.name}"
-    return f"{name}{deed}" + (" in a conversation" if len(channel.people) > 2 else "")
+        if kind == MENTION:
+            return tr("{name} mentioned you in #{channel}", name=name, channel=channel.name)
+        if kind == REPLY:
+            return tr("{name} replied in #{channel}", name=name, channel=channel.name)
+        return tr("{name} in #{channel}", name=name, channel=channel.name)
+    if len(channel.people) > 2:
+        if kind == MENTION:
+            return tr("{name} mentioned you in a conversation", name=name)
+        if kind == REPLY:
+            return tr("{name} replied in a conversation", name=name)
+        return tr("{name} in a conversation", name=name)
+    if kind == MENTION:
+        return tr("{name} mentioned you", name=name)
+    return tr("{name} replied", name=name) if kind == REPLY else name

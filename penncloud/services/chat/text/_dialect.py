@@ -25,7 +25,7 @@ from markdown_it.rules_inline import StateInline, emphasis, strikethrough
 from markdown_it.token import Token
 
 from penncloud.services.chat.text._highlighting import is_language
-from penncloud.services.chat.text.emojis import SHORTCODE, emoji_for
+from penncloud.services.chat.text.emojis import NAME_IN_COLONS, SHORTCODE, emoji_for
 from penncloud.services.formats.links import LETTER, LINK_START, Link, is_harmless, link_at
 
 _BlockRule = Callable[[StateBlock, int, int, bool], bool]
@@ -33,12 +33,14 @@ _BlockRule = Callable[[StateBlock, int, int, bool], bool]
 _FENCE: Final = re.compile(r"(?<!`)`{3,}+")
 _INDENT: Final = re.compile(r"(?: *> )* *")
 _ITEM_MARK: Final = re.compile(r"(?:[-*]|\d+[.)]) +")
+_WIDE: Final = r"\uff10-\uff19\uff21-\uff3a\uff41-\uff5a"  # digits and letters
 _SPECIAL: Final = re.compile(
     rf"""
       (?P<link>{LINK_START})
-    | (?P<mention>(?<![{LETTER}@=])@(?>[A-Za-z](?:\.?[0-9A-Za-z_-])*)(?![{LETTER}@]|/\w))
-    | (?P<channel>(?<![{LETTER}&/#])\#\w(?:\.?[\w-])*+)
-    | (?P<emoji>(?<![{LETTER}:])(?::[\w+-]{{1,60}}+:)++(?![{LETTER}:]))
+    | (?P<mention>(?<![{LETTER}{_WIDE}@=])[@\uff20]
+        (?>[A-Za-z](?:\.?[0-9A-Za-z_-])*|[{_WIDE}](?:\uff0e?[{_WIDE}\uff3f\uff0d])*)(?![{LETTER}@]|/\w))
+    | (?P<channel>(?<![{LETTER}&/#])[\#\uff03]\w(?:\.?[\w-])*+)
+    | (?P<emoji>(?<![{LETTER}:])(?:{NAME_IN_COLONS})++(?![{LETTER}:]))
     | [*_~`\[\]\\]
     """,
     re.VERBOSE,

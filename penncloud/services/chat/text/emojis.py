@@ -12,8 +12,12 @@ from typing import Final
 
 _VARIATION: Final = "\ufe0f"
 _TONES: Final = "🏻🏼🏽🏾🏿"
-_NAMES_IN_TEXT: Final = re.compile(r"(?<![0-9A-Za-z:])(?::[\w+-]{1,60}+:)++")
-SHORTCODE: Final = re.compile(r":[^:]+:(?::skin-tone-[2-6]:)?")
+# Other words between wide colons are parts of a sentence.
+NAME_IN_COLONS: Final = r":[\w+-]{1,60}+:|\uff1a[a-z0-9_+-]{1,60}+\uff1a"
+_NAMES_IN_TEXT: Final = re.compile(rf"(?<![0-9A-Za-z:])(?:{NAME_IN_COLONS})++")
+SHORTCODE: Final = re.compile(
+    r"[:\uff1a][^:\uff1a]+[:\uff1a](?:[:\uff1a]skin-tone-[2-6][:\uff1a])?"
+)
 _TONED: Final = re.compile(r"(.+)::skin_tone_([2-6])(?:_[2-6])?")
 
 # Slack's names that the package lacks or gives to another emoji, and that `_SLACK_PATTERNS` do not cover.
@@ -105,9 +109,20 @@ def names_by_emoji() -> dict[str, list[str]]:
     return found
 
 
+def local_names(language: str) -> dict[str, str]:
+    """Return the name of each emoji in a language other than English, if the package has that language."""
+    from emoji import EMOJI_DATA, LANGUAGES, config
+
+    code = language.partition("-")[0]
+    if code == "en" or code not in LANGUAGES:
+        return {}
+    config.load_language(code)
+    return {emoji: data[code].strip(":") for emoji, data in EMOJI_DATA.items() if code in data}
+
+
 def _simplify(name: str) -> str:
     """Write hyphens and spaces between words as underscores. `-1` keeps its sign."""
-    return re.sub(r"(?<=.)[-_ ]+", "_", name.strip(":").lower())
+    return re.sub(r"(?<=.)[-_ ]+", "_", name.replace("\uff1a", ":").strip(":").lower())
 
 
 @cache

@@ -9,6 +9,7 @@ from html import escape
 from typing import TYPE_CHECKING, Final
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import reader_locale, tr, translate
 from penncloud.services.chat.text._highlighting import Highlighter
 
 if TYPE_CHECKING:
@@ -20,19 +21,21 @@ _Pairs = tuple[tuple[str, str], ...]
 EVERYBODY: Final = frozenset({"channel", "here", "all", "everyone"})
 _CACHED_BYTES: Final = 4 * 1024 * 1024
 # Most messages have no markup, and need no parser.
-_MAYBE_MARKUP: Final = re.compile(r"[\n*_~`\[\\@#:]|www\.|^\s*(?:[>-]|\d+[.)])", re.IGNORECASE)
+_MAYBE_MARKUP: Final = re.compile(
+    r"[\n*_~`\[\\@#:\uff20\uff03\uff1a]|www\.|^\s*(?:[>-]|\d+[.)])", re.IGNORECASE
+)
 _LINK_ATTRIBUTES: Final = 'target="_blank" rel="noopener noreferrer"'
-_rendered: Final[Cache[tuple[str, _Pairs, _Pairs, bool], str]] = Cache(_CACHED_BYTES)
+_rendered: Final[Cache[tuple[str, _Pairs, _Pairs, bool, str], str]] = Cache(_CACHED_BYTES)
 
 
 def mentioned_names(text: str) -> list[str]:
     """Return the names after `@` in lower case, each once. They need not exist, and can be `EVERYBODY`."""
-    return _names(text, "mention") if "@" in text else []
+    return _names(text, "mention") if "@" in text or "\uff20" in text else []
 
 
 def channel_names(text: str) -> list[str]:
     """Return the names after `#` in lower case, each once. They need not exist."""
-    return _names(text, "channel") if "#" in text else []
+    return _names(text, "channel") if "#" in text or "\uff03" in text else []
 
 
 def plain_text(text: str) -> str:
@@ -85,7 +88,7 @@ def _names(text: str, kind: str) -> list[str]:
 
 
 def _html(text: str, mentions: _Pairs, channels: _Pairs, *, is_line: bool = False) -> str:
-    key = text, mentions, channels, is_line
+    key = text, mentions, channels, is_line, reader_locale.get().language
     if (html := _rendered.get(key)) is None:
         html = _render(text, mentions, channels, is_line=is_line)
         names = (each for pair in (*mentions, *channels) for each in (pair, *pair))
@@ -112,7 +115,8 @@ def _render(text: str, mentions: _Pairs, channels: _Pairs, *, is_line: bool) -> 
             parts.append(f'<a class="mention" href="{escape(urls[token.info])}">{content}</a>')
         elif token.type == "task":
             state = " checked" if token.content == "☑" else ""
-            parts.append(f'<input type="checkbox" aria-label="Done" disabled{state}>')
+            label = escape(translate(tr("Done")))
+            parts.append(f'<input type="checkbox" aria-label="{label}" disabled{state}>')
         elif token.type == "emoji":
             parts.append(f'<span title="{escape(token.markup)}">{content}</span>')
         else:

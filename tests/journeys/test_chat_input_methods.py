@@ -1,0 +1,53 @@
+"""Writing in chat with an input method."""
+
+# ruff: noqa: RUF001
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+
+class InputMethodTests(Journey):
+    def open_channel(self, name):
+        writer = self.new_user(name)
+        self.cluster.penncloud("channel", "create", name, "--members", name)
+        writer.page.goto(f"{self.origin(writer)}/chat/c/{name}")
+        return writer.page, writer.page.get_by_role("textbox", name="Message", exact=True)
+
+    def compose(self, page, text):
+        """Press Enter during a composition, and after its end as Safari reports it."""
+        session = page.context.new_cdp_session(page)
+        enter = {"type": "rawKeyDown", "key": "Enter"}
+        session.send(
+            "Input.imeSetComposition", {"text": "ni", "selectionStart": 2, "selectionEnd": 2}
+        )
+        session.send("Input.dispatchKeyEvent", enter | {"windowsVirtualKeyCode": 13})
+        session.send("Input.insertText", {"text": text})
+        session.send("Input.dispatchKeyEvent", enter | {"windowsVirtualKeyCode": 229})
+
+    def test_enter_of_a_composition_neither_sends_nor_chooses(self):
+        page, field = self.open_channel("ime-enter")
+        field.focus()
+        self.compose(page, "你好")
+        expect(field).to_have_value("你好")
+        page.get_by_role("button", name="Insert an emoji").click()
+        search = page.get_by_label("Search emoji")
+        search.fill("tad")
+        expect(page.get_by_role("dialog").get_by_text("🎉")).to_be_visible()
+        self.compose(page, "a")
+        expect(search).to_be_visible()
+        search.press("Enter")
+        expect(field).to_have_value("你好🎉")
+        field.press("Enter")
+        expect(page.locator(".messages .message-text")).to_have_text(["你好🎉"])
+
+    def test_wide_signs_are_completed(self):
+        page, field = self.open_channel("ime-wide")
+        for typed, option, completed in (
+            ("请＠ime-wi", "ime-wide", "请@ime-wide "),
+            ("见＃ｇｅｎｅｒ", "general", "见#general "),
+            ("好 ：tad", ":tada:", "好 🎉 "),
+        ):
+            field.fill(typed)
+            page.get_by_role("option", name=option).click()
+            expect(field).to_have_value(completed)

@@ -1,0 +1,65 @@
+"""Chat and the search for readers of different locales."""
+
+# ruff: noqa: RUF001
+
+import json
+from urllib.parse import quote
+
+from penncloud.platform.i18n import Locale, speaking
+from penncloud.platform.i18n.catalogues import PSEUDO
+from tests.harness.chat import say
+from tests.web.chat.test_live import LiveCase, received
+from tests.web.test_search import SearchCase, links
+
+
+class LiveTests(LiveCase):
+    def test_each_listener_gets_the_own_language(self):
+        topic = f"channel:{self.lab_id}"
+        with speaking(Locale(PSEUDO, "en")):
+            eve = self.listen("eve", topic)
+        bob = self.listen("bob", topic)
+        self.say("- [x] thaw")
+        for listener, label in ((eve, "⟦Done"), (bob, "Done")):
+            self.assertIn(f'aria-label="{label}', received(listener)[-1][1]["messages"][0]["html"])
+
+
+class PageTests(SearchCase):
+    async def read(self, address, language):
+        self.browser.headers["Accept-Language"] = language
+        return await self.page(address)
+
+    async def test_cached_channel_follows_the_reader(self):
+        await say(self.cloud, "grace", "Where?", thread=self.message.id)
+        for _ in range(3):
+            self.assertNotIn("⟦", await self.read("/chat", "en"))
+            self.assertIn("⟦1 reply", await self.read("/chat", PSEUDO))
+
+    async def test_places_refusals_and_notifications_are_translated(self):
+        await say(self.cloud, "grace", "请＠ada看 tail", thread=self.message.id)
+        for address, text in {
+            "/search?q=tail": "#general · ⟦Thread",
+            "/search?q=in:%23none": "⟦There is no channel #none",
+            "/search?q=on:never": "⟦“never” is not a date",
+            "/notifications": "⟦grace mentioned you in #general",
+        }.items():
+            self.assertIn(text, await self.read(address, PSEUDO))
+
+    async def test_emoji_have_local_and_english_names(self):
+        for language, name in (("de", "katze"), ("zh-CN", "猫"), ("en", "cat2")):
+            groups = json.loads(await self.read("/chat/emoji", language))
+            cat = next(each for group in groups.values() for each in group if each[0] == "🐈")
+            self.assertEqual(cat[1], name)
+            self.assertIn("cat2", cat)
+        self.assertIn("⟦Smileys", await self.read("/chat/emoji", PSEUDO))
+
+    async def test_dates_follow_the_region_in_chat_and_mail(self):
+        query = quote("comet after：03/04/1971")
+        for address in ("/search?kind=message&q=", "/search?kind=mail&q=", "/mail/search?q="):
+            self.assertIn("different days", await self.read(address + query, ""))
+            self.assertNotIn("different days", await self.read(address + query, "en-GB"))
+
+    async def test_wide_signs_in_filters(self):
+        query = quote("ｆｒｏｍ：＠grace\u3000in： ＃general\u3000－tail 「comet」")
+        await say(self.cloud, "grace", "comet tail")
+        (found,) = links(await self.page(f"/search?kind=message&q={query}"))
+        self.assertIn(self.message.id, found)
