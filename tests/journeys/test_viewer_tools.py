@@ -50,6 +50,28 @@ class ViewerToolsJourney(Journey):
         visitor.page.reload()
         return visitor
 
+    def test_input_methods_and_right_to_left(self) -> None:
+        pdf = pdf_with_pages([[f"Chapter {number}"] for number in range(1, 5)])
+        page = self.open_folder("yuki", {"a.pdf": pdf, "b.txt": b"b"}).page
+        page.route(
+            "**/*",
+            lambda route: route.continue_(
+                headers=route.request.headers | {"accept-language": "en-XB"}
+            ),
+        )
+        page.reload()
+        page.get_by_role("link", name="a.pdf", exact=True).click()
+        expect(page.locator("[data-pdf-count]")).to_have_text("4")
+        number = page.locator("[data-pdf-number] input")
+        number.fill("\uff13")
+        number.dispatch_event("keydown", {"key": "Escape", "isComposing": True})
+        expect(number).to_be_focused()
+        number.press("Enter")
+        expect(number).to_have_value("3")
+        expect(page.locator("[data-viewer-next]")).to_be_visible()
+        page.keyboard.press("ArrowLeft")
+        expect(page.locator("#viewed-name")).to_have_text("b.txt")
+
     def test_page_numbers_and_search_in_a_pdf_file(self) -> None:
         pages = [[f"Chapter {number}"] for number in range(1, 13)]
         pages[1] += ["The Café budget (draft)"]
