@@ -4,7 +4,7 @@ import { ChangeSet, EditorState, Transaction, ViewPlugin, diff } from "../../ven
 import { toUtf8 } from "./bytes.js";
 
 // "Replace all" can make more changes than the server accepts in one update.
-const CHANGES_PER_UPDATE = 500;
+const CHANGES_PER_UPDATE = 200;
 // NUL, and halves of surrogate pairs.
 const NO_TEXT = /[\0\p{Surrogate}]/gu;
 const REMOTE = { annotations: [Transaction.remote.of(true), Transaction.addToHistory.of(false)], filter: false };

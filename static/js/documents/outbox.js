@@ -5,7 +5,7 @@ import { Y } from "../../vendor/editor/libraries.mjs";
 import { fromBase64, toBase64 } from "./bytes.js";
 
 // Updates are joined up to this size, which keeps them within the server's limit on insertions.
-const JOINED_BYTES = 8_000;
+const JOINED_BYTES = 4_000;
 
 /** Store a value, or remove it for null. Return false if the storage is full or switched off. */
 export function keep(key, value) {

@@ -14,7 +14,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
 from penncloud.services.base.records import BYTES, COUNTER, HEX, MARK, TEXT, Row
 from penncloud.services.files.documents.differences import rebase
-from penncloud.services.files.documents.replica import MAX_UNSAVED_BYTES, Replica
+from penncloud.services.files.documents.replica import MAX_CPU_S, MAX_UNSAVED_BYTES, Replica
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, Change, read_snapshot
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.documents.updates import BadUpdate
@@ -53,6 +53,10 @@ class LateEdits:
     _replica: Replica
     _kept: _Generation | None = None
 
+    @property
+    def cpu_s(self) -> float:
+        return self._kept.text.cpu_s if self._kept else 0.0
+
     async def merge(self, generation: str, change: Change) -> None:
         """Raises BadUpdate, and the errors of `Replica`."""
         old, replica = await self._read(generation), self._replica
@@ -84,7 +88,7 @@ class LateEdits:
         async for each in row.scan(_UPDATES.under(snapshot.id).after(old.count)):
             old.text.apply(each.value)
             old.count, old.size_bytes = each.key, old.size_bytes + each.size + _CELL_BYTES
-        if old.size_bytes > MAX_UNSAVED_BYTES:
+        if old.size_bytes > MAX_UNSAVED_BYTES or old.text.cpu_s > 2 * MAX_CPU_S:
             raise TooOld
         return old
 

@@ -22,6 +22,7 @@ from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 # With more, edits wait until the file is written, or until the document is renewed.
 MAX_UNSAVED_BYTES: Final = 512 * 1024
 MAX_OVERHEAD_BYTES: Final = 256 * 1024
+MAX_CPU_S: Final = 3.0
 
 
 class NoSuchDocument(NoSuchEntry):
@@ -91,7 +92,7 @@ class Replica:
     @property
     def is_full(self) -> bool:
         is_worn = self.head.snapshot.overhead_bytes > MAX_OVERHEAD_BYTES
-        return is_worn or self._unsaved_bytes > MAX_UNSAVED_BYTES
+        return is_worn or self.text.cpu_s > MAX_CPU_S or self._unsaved_bytes > MAX_UNSAVED_BYTES
 
     def take_news(self) -> list[bytes]:
         """Return the updates that were stored since the last call."""

@@ -33,7 +33,7 @@ from penncloud.services.files.documents.rows import COMMENT_CHANGES, SAVING, Cha
 from penncloud.services.files.documents.save_times import SaveTimes
 from penncloud.services.files.documents.saving import Saver
 from penncloud.services.files.documents.service import Documents
-from penncloud.services.files.documents.shared_text import TooLong
+from penncloud.services.files.documents.shared_text import TextSpoiled
 from penncloud.services.files.documents.updates import BadUpdate
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
@@ -48,6 +48,8 @@ _CROWD_ROUND_S: Final = 0.075
 # Larger updates are stored one at a time.
 _BATCH_BYTES: Final = 100_000
 _MIN_GENERATION_S: Final = 60.0
+_SLOW_S: Final = 0.25
+_REST_FACTOR: Final = 4
 _STORED: Final = encode(messages.Stored())
 
 _log = Logger()
@@ -98,7 +100,7 @@ class Room:
         """Serve the participants until none is left, call `closed`, and write the file."""
         try:
             while self.participants:
-                with suppress(Conflict, TooLong):
+                with suppress(Conflict, TextSpoiled):
                     await self._serve(await Replica.load(self._environment, self._row))
                 for each in self.participants:
                     each.hello = each.hello or self._sent
@@ -123,14 +125,18 @@ class Room:
             each.connection.end(reason)
 
     async def _serve(self, replica: Replica) -> None:
-        """Raises Conflict or TooLong if the replica has become unusable."""
+        """Raises Conflict or TextSpoiled if the replica has become unusable."""
         late_edits, self._needs_renewal = LateEdits(self._environment, replica), False
         while self.participants:
             began_s, self._has_work = self._clock.seconds(), False
             self._changed_versions.clear()
             self._watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
             if not replica.is_full:
-                await self._store_updates(replica, late_edits)
+                cpu_s = replica.text.cpu_s + late_edits.cpu_s
+                try:
+                    await self._store_updates(replica, late_edits)
+                finally:
+                    await self._rest_after(replica.text.cpu_s + late_edits.cpu_s - cpu_s)
             etag = await self._send_news(replica)
             self._is_saved = replica.is_saved
             self._save_if_due(replica, etag)
@@ -145,6 +151,11 @@ class Room:
                 await self._wait(
                     min(began_s + QUIET_S, self._presence.due_s, self._save_times.due_s)
                 )
+
+    async def _rest_after(self, cpu_s: float) -> None:
+        """Leave most of the time to other clients after updates that were slow to apply."""
+        if cpu_s > _SLOW_S:
+            await self._wait(self._clock.seconds() + _REST_FACTOR * cpu_s, is_pause=True)
 
     async def _wait(self, until_s: float, *, is_pause: bool = False) -> None:
         """Wait for a time or for `wake`. That ends a pause only when everybody has left."""
@@ -275,7 +286,7 @@ async def _accept(
         _answer(sender, _STORED)
     except (BadUpdate, ReadOnly) as error:
         _answer(sender, encode(messages.Refused(sender.connection.translated(message_of(error)))))
-        if isinstance(error, TooLong):
+        if isinstance(error, TextSpoiled):
             raise
     return None
 

@@ -154,7 +154,7 @@ class Saver:
         # Our own content must not be read in a guessed charset, or be refused for its size.
         is_candidate = not cut.head.etag and file.size <= _MAX_FILE_BYTES
         if is_candidate and _decode(head, await _read(tree, file)).text == base:
-            await cut.row.mutate(cut.replace_head(head))
+            await cut.row.mutate(cut.replace_head(replace(cut.head, etag=file.etag)))
             return
         try:
             stored = await read_text(tree, file)

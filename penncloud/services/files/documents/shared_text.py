@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import accumulate
-from typing import Any
+from time import thread_time
+from typing import Any, Final
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Size, tr
@@ -19,14 +20,20 @@ from penncloud.services.files.documents.updates import (
     deleted_among,
     encode_insertion,
     in_steps,
+    insertion_steps,
     read_clocks,
 )
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 
+# An insertion takes time for each piece between its two neighbours, and only the library knows their order.
+MAX_UPDATE_CPU_S: Final = 1.0
 
-class TooLong(BadUpdate):
-    """The text has become too long. It has the change already, and must not be used any more."""
 
+class TextSpoiled(BadUpdate):
+    """The text has some of a refused change already, and must not be used any more."""
+
+
+class TooLong(TextSpoiled):
     def __init__(self) -> None:
         super().__init__(tr("a document can have up to {size}", size=Size(MAX_NOTE_BYTES)))
 
@@ -37,6 +44,7 @@ class SharedText:
     def __init__(self, environment: Environment, text: str = "") -> None:
         import pycrdt  # Most processes never need it.
 
+        self.cpu_s = 0.0  # that its updates have taken. Loading its state can take as long.
         self.client = int.from_bytes(environment.entropy(4))
         self._document: pycrdt.Doc[Any] = pycrdt.Doc(client_id=self.client)
         self._text = self._document.get(TEXT_NAME, type=pycrdt.Text)
@@ -49,7 +57,7 @@ class SharedText:
     async def of_state(cls, environment: Environment, state: bytes) -> SharedText:
         """Return the text for a result of `state`."""
         text = cls(environment)
-        text._document.apply_update(state)
+        text._integrate(state)
         if SURROGATE_PAIR.search(str(text)):
             await environment.run_in_thread(text._ids.add, state)
         text._ids.clocks = read_clocks(text.state_vector())
@@ -72,12 +80,17 @@ class SharedText:
     def apply(self, update: bytes) -> None:
         """Apply an update that some copy has accepted. Repeating it changes nothing."""
         for step in in_steps(update):
-            self._document.apply_update(step)
+            self._integrate(step)
         self._ids.add(update)
 
     def accept(self, update: bytes) -> Id | None:
-        """Apply the update of an editor. Return its first new id, if any. Raises BadUpdate, TooLong."""
+        """Apply the update of an editor. Return its first new id, if any. Raises BadUpdate, TextSpoiled."""
         first, size_bytes = self._ids.check(update), len(self._text)
+        latest_s = self.cpu_s + MAX_UPDATE_CPU_S
+        for step in insertion_steps(update):
+            self._integrate(step)
+            if self.cpu_s > latest_s:
+                raise TextSpoiled(tr("this change is too large"))
         self.apply(update)
         self._check_growth(size_bytes)
         return first
@@ -100,6 +113,11 @@ class SharedText:
         self._ids.add(updates[-1])
         self._check_growth(size_bytes)
         return updates[-1]
+
+    def _integrate(self, update: bytes) -> None:
+        began_s = thread_time()
+        self._document.apply_update(update)
+        self.cpu_s += thread_time() - began_s
 
     def _check_growth(self, earlier_bytes: int) -> None:
         # Edits at several servers can together exceed the limit. Then the text can still be shortened.

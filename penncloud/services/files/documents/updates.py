@@ -31,6 +31,7 @@ _STRING: Final = 4
 _HAS_LEFT: Final = 0x80
 _HAS_RIGHT: Final = 0x40
 _MAX_NUMBER: Final = 2**53 - 1
+_STEP_INSERTIONS: Final = 20
 _MAX_CLOCK: Final = 2**30
 # To join two insertions, pycrdt copies their text, and it keeps all copies until the update ends.
 _MAX_COPIED_BYTES: Final = 32_000_000
@@ -97,10 +98,10 @@ class _Reader:
             if not count:
                 raise BadUpdate
             for _ in range(count):
-                yield (found := self._insertion(client, clock))
+                yield (found := self.insertion(client, clock))
                 clock += found.length
 
-    def _insertion(self, client: int, clock: int) -> _Insertion:
+    def insertion(self, client: int, clock: int) -> _Insertion:
         flags = self.take(1)[0]
         left = self.id() if flags & _HAS_LEFT else None
         right = self.id() if flags & _HAS_RIGHT else None
@@ -216,6 +217,32 @@ def inserting_client(update: bytes) -> int | None:
     reader = _Reader(update)
     # The numbers of clients and of their insertions come first.
     return reader.number() if reader.number() and reader.number() else None
+
+
+def insertion_steps(update: bytes) -> Iterator[bytes]:
+    """Yield updates with a few insertions each of one that `check` has passed. The last few are left out."""
+    reader = _Reader(update)
+    if not reader.number():
+        return
+    count, (client, clock) = reader.number(), reader.id()
+    for _ in range((count - 1) // _STEP_INSERTIONS):
+        head, start = bytes(_numbers(1, _STEP_INSERTIONS, client, clock)), reader.at
+        for _ in range(_STEP_INSERTIONS):
+            clock += reader.insertion(client, clock).length
+        yield head + update[start : reader.at] + b"\0"
+
+
+def deleted_length(update: bytes, enough: int) -> int:
+    """Return how many units a valid update deletes. It stops counting at `enough`."""
+    if update.endswith(b"\0"):  # the number of clients with deletions; no length ends like this
+        return 0
+    reader, length = _Reader(update), 0
+    list(reader.insertions(_MAX_NUMBER, _MAX_NUMBER))
+    for _, start, end in reader.deletions(_MAX_NUMBER):
+        length += end - start
+        if length >= enough:
+            break
+    return length
 
 
 def in_steps(update: bytes) -> list[bytes]:

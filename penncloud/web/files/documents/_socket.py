@@ -142,7 +142,11 @@ class _EditorSocket(TextSocket):
         # Nobody else knows the tab, so nobody can take this key.
         key = hashlib.sha256(hello.tab.encode()).hexdigest()[:12]
         name = session.person.label if session else document.visitor.name
-        login = session and WatchedLogin(session.name, partial(self._is_valid, session), self.end)
+        login = (
+            WatchedLogin(session.name, partial(self._is_valid, session), self.end)
+            if session
+            else None
+        )
         person = messages.Person(name, session is None, tone(document.visitor.name or key))
         self._participant = Participant(key, self, document, login, person, hello)
         self._timer.start(PULSE_S)

@@ -3,6 +3,8 @@
 from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents.save_times import INTERVAL_S
+from penncloud.services.files.documents.shared_text import SharedText, TextSpoiled
+from penncloud.services.files.documents.updates import MAX_INSERTIONS
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from tests.harness.fuzzing.shared_texts import insertion, update
 from tests.harness.memory_table import READS, WRITES
@@ -65,3 +67,12 @@ class RoomTests(DocumentCase):
         text = self.content().decode()
         self.assertIn(text, ("x😀one\ntwo\n", "😀😀one\ntwo\n"))
         self.check_text(text, *editors, self.editor("ann"), self.editor("ann", frontend=1))
+
+    def test_insertions_between_distant_neighbours_are_refused_before_they_take_long(self):
+        text, count = SharedText(self.cloud.environment), 100_000
+        text.apply(
+            update((9, 0), [insertion("x", right=(9, i - 1) if i else ()) for i in range(count)])
+        )
+        distant = [insertion("y", right=(9, i)) for i in range(MAX_INSERTIONS)]
+        self.assertRaises(TextSpoiled, text.accept, update((10, 0), distant))
+        self.assertLess(str(text).count("y"), MAX_INSERTIONS)

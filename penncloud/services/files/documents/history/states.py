@@ -12,7 +12,7 @@ from penncloud.platform.long_work import paced
 from penncloud.services.files.documents.history.rows import Cause, Index, Segment, State
 from penncloud.services.files.documents.replica import Cut
 from penncloud.services.files.documents.rows import Change
-from penncloud.services.files.documents.updates import _MAX_NUMBER, _Reader
+from penncloud.services.files.documents.updates import deleted_length
 
 # Edits share one state, until there is a pause or they have gone on for long.
 PAUSE_S: Final = 120.0
@@ -109,7 +109,7 @@ async def _large_deletions(
     runs: dict[str, tuple[int, int]] = {}
     async for at, change in paced(environment, enumerate(changes)):
         start, total = runs.pop(change.author, (at, 0))
-        length = _deleted_length(change.update, large)
+        length = deleted_length(change.update, large)
         if length:
             runs[change.author] = start, total + length
         if length >= large:
@@ -117,15 +117,3 @@ async def _large_deletions(
         elif total < large <= total + length:
             found.append(start)
     return found
-
-
-def _deleted_length(update: bytes, enough: int) -> int:
-    if update.endswith(b"\0"):  # the number of clients with deletions; no length ends like this
-        return 0
-    reader, length = _Reader(update), 0
-    list(reader.insertions(_MAX_NUMBER, _MAX_NUMBER))
-    for _, start, end in reader.deletions(_MAX_NUMBER):
-        length += end - start
-        if length >= enough:
-            break
-    return length
