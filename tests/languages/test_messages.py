@@ -56,6 +56,7 @@ class MessageTests(SynchronousTestCase):
     def test_formats_follow_the_region(self):
         for region, expected in {
             "de-DE": ("Mittwoch, 1. Juli 2026, 14:30", "1.234,5", 0),
+            "en": ("Wednesday, July 1, 2026, 2:30\u202fPM", "1,234.5", 6),
             "en-US": ("Wednesday, July 1, 2026, 2:30\u202fPM", "1,234.5", 6),
         }.items():
             with speaking(Locale("en", region)):

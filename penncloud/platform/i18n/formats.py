@@ -59,6 +59,10 @@ def _pattern(skeleton: str, region: str) -> Any:
 def first_weekday() -> int:
     """Return the first day of the reader's week. Monday is 0."""
     data = find_region(reader_locale.get().region)
+    if data and not data.territory:
+        from babel.core import get_global
+
+        data = find_region(get_global("likely_subtags").get(data.language, "").replace("_", "-"))
     return data.first_week_day if data else 0
 
 
