@@ -89,7 +89,9 @@ class EventNotes:
         shown = ((series.repeats and series.find(first.start)) or first).component
         title = title_of(first.component)
         label = title[:100] if series.repeats else f"{first.start:%Y-%m-%d} {title[:100]}"
-        folder = DocumentFolder(_audience(view, item), label, label, parent="Meeting notes")
+        folder = DocumentFolder(
+            _audience(view, item), label, label, parent=translate(tr("Meeting notes"))
+        )
         document = await self._documents.create(
             view.user, folder, translate(tr("Notes - {title}", title=title))
         )

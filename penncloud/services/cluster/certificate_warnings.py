@@ -33,7 +33,8 @@ from penncloud.services.cluster.certificates import (
 )
 from penncloud.services.formats.times import local_message
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.people import People, Person
+from penncloud.services.identity.people import People
+from penncloud.services.identity.profiles import Person
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.store.table import Conflict, Table
 

@@ -90,7 +90,9 @@ async def call_dns(
     environment: Environment, directory: ServerDirectory, call: DnsCall
 ) -> DnsAnswer:
     """Ask the first agent that knows the call. Raises DnsCallFailed, Unavailable."""
-    reason = tr("this needs an upgraded machine that `penncloud setup`, `up` or `join` has made")
+    reason: str = tr(
+        "this needs an upgraded machine that `penncloud setup`, `up` or `join` has made"
+    )
     for agent in live_agents(await directory.view()):
         try:
             return await call_agent(environment, agent, call, DnsAnswer, CALL_TIMEOUT_S)

@@ -201,7 +201,9 @@ def read_card(data: bytes, codec: str = "") -> Card:
         )
     plain = list(unindented(physical))
     physical = [text for text, _ in plain]
-    repairs = [(index, INDENTED) for index, (_, was_indented) in enumerate(plain) if was_indented]
+    repairs: list[tuple[int, str]] = [
+        (index, INDENTED) for index, (_, was_indented) in enumerate(plain) if was_indented
+    ]
     if not re.fullmatch(rb"[ \t]*END:[ \t]?VCARD", physical[-1], re.IGNORECASE):
         raise BadCard(tr("the card is cut off: END:VCARD is missing"))
     is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None

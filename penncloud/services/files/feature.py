@@ -21,7 +21,7 @@ from penncloud.services.files.access_requests import REQUEST_LIMIT, AccessReques
 from penncloud.services.files.audience_documents import AudienceDocuments
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
-from penncloud.services.files.documents.history.deletion import HistoryDeletion
+from penncloud.services.files.documents.history_deletion import HistoryDeletion
 from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
@@ -83,7 +83,7 @@ class FilesFeature(Feature):
 
     def notification_source(self) -> Source:
         requests = AccessRequests(self._common, self.files)
-        return FileNotifications(self.files, requests, self.documents)
+        return FileNotifications(self.files, requests)
 
     def offers(self) -> Sequence[object]:
         return AudienceDocuments(self._trees), HistoryDeletion(self.documents)

@@ -19,7 +19,6 @@ from penncloud.services.files.documents.comments.notifications import (
     MENTIONS,
     current_comments,
 )
-from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.lookups import Locator
@@ -55,7 +54,6 @@ class FileNotifications(Source):
 
     _files: Files
     _requests: AccessRequests
-    _documents: Documents
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
@@ -63,7 +61,7 @@ class FileNotifications(Source):
         found = await self._working(user, [each for each in stored if each.kind == SHARES.name])
         if requests := [each for each in stored if each.kind == REQUESTS.name]:
             found += await self._requests.unanswered(user, requests)
-        found += await current_comments(self._documents, user, stored)
+        found += await current_comments(self._files.trees, user, stored)
         return Current(found, len(found))
 
     async def _working(self, user: str, stored: Sequence[Notification]) -> list[Notification]:

@@ -44,8 +44,8 @@ def without_backticks(error: Exception) -> str:
 
 @cache
 def _sections(*, has_tablets: bool) -> list[_Section]:
-    tablets = {"tablets": tr("Tablets")} if has_tablets else {}
-    titles = {
+    tablets: dict[str, str] = {"tablets": tr("Tablets")} if has_tablets else {}
+    titles: dict[str, dict[str, str]] = {
         tr("Overview"): {"overview": tr("Overview")},
         tr("People"): {
             "users": tr("Users"),

@@ -234,7 +234,7 @@ def mount(app: Application, context: WebContext) -> None:
         except BadEvent:
             return b""
         rooms = await rooms_by_address(context) if form.all("rooms") else {}
-        labels = {f"{login.name}@{context.cluster.domain}": tr("You")}
+        labels: dict[str, str] = {f"{login.name}@{context.cluster.domain}": tr("You")}
         labels |= {x: rooms[x] for x in form.all("rooms") if x in rooms}
         named = await _with_members(context, login.name, invited)
         labels |= {key: label for key, label in named.items() if key not in labels}

@@ -33,7 +33,8 @@ def read_fields(form: Form, old: Fields) -> Fields:
     texts = [getattr(old, each) for each in _TEXTS if each != "note"]
     texts += [text for each in items for text in msgspec.structs.astuple(each)]
     original = {one_line(each): each for each in texts}
-    labels = {each.label for each in items}
+    labels = {each.label for each in (*old.emails, *old.phones, *old.websites)}
+    labels |= {each.label for each in old.addresses}
 
     def rows(kind: str, *parts: str) -> list[list[str]]:
         columns = [form.all(f"{kind}_{each}") for each in parts]

@@ -186,7 +186,7 @@ def _age(plan: Plan | None, state: State, now: float) -> Finding:
     if plan is not None:
         advice = tr("`penncloud backup-plan show` and the page Backups tell why")
     if state.latest is None:
-        text = tr("the cloud has never been backed up")
+        text: str = tr("the cloud has never been backed up")
         if plan is not None:
             text = tr("the first backup is not complete yet")
         return Finding("warn", _SUBJECT, text, advice, "never", _URL)

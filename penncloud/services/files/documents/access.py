@@ -10,11 +10,15 @@ from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import ReadOnlyRow, Row
-from penncloud.services.base.rights import Checked, Edit, Level, Right
+from penncloud.services.base.rights import Checked, Edit, Level, Read, Right
+from penncloud.services.files.documents.following import follow
+from penncloud.services.files.documents.replica import NoSuchDocument
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.links import NoSuchLink, open_link
+from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.document_marks import MOVES
 from penncloud.services.files.tree.entries import (
     VISITOR,
@@ -103,6 +107,23 @@ class Document(Generic[Checked]):
         if level.right > (Right.EDIT if self.can_edit else Right.READ):
             raise ReadOnly
         return cast("Document[Level]", self)
+
+
+async def open_by_id(trees: Trees, visitor: Visitor, document_id: str) -> Document[Read]:
+    """Return a document, wherever its file is now. Raises FilesError."""
+    row = DOCUMENT_ROWS.open(trees.table, document_id)
+    head = await row.get(HEAD) if is_id(document_id) else None
+    if head is None:
+        raise NoSuchDocument
+    address = head.address
+    try:
+        folder, file = await visitor.find(trees, address)
+    except NoSuchEntry as error:
+        head = await follow(trees, row)
+        if head is None or head.address == address:
+            raise NoSuchDocument from error
+        return await open_by_id(trees, visitor, document_id)
+    return Document(document_id, visitor, address, folder, file, row)
 
 
 class FileState(NamedTuple):

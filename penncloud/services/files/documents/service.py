@@ -11,10 +11,10 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
-from penncloud.services.files.documents.access import Document, Visitor
+from penncloud.services.files.documents.access import Document, Visitor, open_by_id
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.renewal import delete_unused, renew
-from penncloud.services.files.documents.replica import NoSuchDocument, Replica
+from penncloud.services.files.documents.replica import Replica
 from penncloud.services.files.documents.rows import (
     DOCUMENT_ROWS,
     HEAD,
@@ -27,7 +27,7 @@ from penncloud.services.files.documents.saving import Saver, read_text
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.tree.cells import if_unchanged, is_id, new_id
+from penncloud.services.files.tree.cells import if_unchanged, new_id
 from penncloud.services.files.tree.document_marks import MARKS, MOVES, Mark
 from penncloud.services.files.tree.entries import Entry, FilesError, NoSuchEntry
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -52,20 +52,7 @@ class Documents:
     trees: Trees
 
     async def open(self, visitor: Visitor, document_id: str) -> Document[Read]:
-        """Return a document, wherever its file is now."""
-        row = self.row(document_id)
-        head = await row.get(HEAD) if is_id(document_id) else None
-        if head is None:
-            raise NoSuchDocument
-        address = head.address
-        try:
-            folder, file = await visitor.find(self.trees, address)
-        except NoSuchEntry as error:
-            head = await follow(self.trees, row)
-            if head is None or head.address == address:
-                raise NoSuchDocument from error
-            return await self.open(visitor, document_id)
-        return Document(document_id, visitor, address, folder, file, row)
+        return await open_by_id(self.trees, visitor, document_id)
 
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a file, which is created if necessary. The file does not change."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.documents.history.passages import fold
-from penncloud.services.files.documents.history.reading import History
+from penncloud.services.files.documents.history_reading import History
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest

@@ -12,7 +12,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.notifications import Kind, Notification, shortened
 from penncloud.services.base.rights import Edit
-from penncloud.services.files.documents.access import Document, User
+from penncloud.services.files.documents.access import Document, User, open_by_id
 from penncloud.services.files.documents.comments.people import (
     READS_AT_ONCE,
     mentioned_names,
@@ -20,7 +20,6 @@ from penncloud.services.files.documents.comments.people import (
     readers_among,
 )
 from penncloud.services.files.documents.comments.rows import THREADS, Comment, Thread
-from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import FilesError
@@ -77,23 +76,23 @@ def _url(address: Address, thread: Thread) -> str:
 
 
 async def current_comments(
-    documents: Documents, user: str, stored: Sequence[Notification]
+    trees: Trees, user: str, stored: Sequence[Notification]
 ) -> list[Notification]:
     """Return the notifications whose comments the user can still read, with their present texts."""
     by_document = defaultdict(list)
     for each in stored:
         if each.kind in (COMMENTS.name, MENTIONS.name):
             by_document[each.key.split("/")[2]].append(each)
-    reads = (_current_in(documents, user, *each) for each in by_document.items())
+    reads = (_current_in(trees, user, *each) for each in by_document.items())
     found = await gather_limited(READS_AT_ONCE, reads) if by_document else []
     return [each for some in found for each in some]
 
 
 async def _current_in(
-    documents: Documents, user: str, document_id: str, stored: Sequence[Notification]
+    trees: Trees, user: str, document_id: str, stored: Sequence[Notification]
 ) -> list[Notification]:
     try:
-        document = await documents.open(User(user), document_id)
+        document = await open_by_id(trees, User(user), document_id)
     except FilesError:
         return []
     ids = sorted({each.key.split("/")[3] for each in stored})
