@@ -69,7 +69,7 @@ class DialogTests(SharingCase):
             "/file/delete", {"folder": folder, "item": ":sea.png"}, **HTML
         )
         page = await self.bob.get(deleted.header("location"), **HTML)
-        self.assertIn("moved to the owner&#39;s trash", page.text)
+        self.assertIn("moved to the owner's trash", page.text)
         self.assertIn(
             "in the trash of their owner", (await self.bob.get("/file/trash", **HTML)).text
         )
