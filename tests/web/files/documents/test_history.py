@@ -1,6 +1,7 @@
 """The history of a document, as its routes show it."""
 
 import re
+import zlib
 from base64 import b85encode
 from html import unescape
 from random import Random
@@ -216,6 +217,52 @@ class DeletionTests(HistoryCase):
     def test_a_text_that_was_replaced_without_an_editor_does_not_return(self):
         self.put(b"new")
         self.delete_versions()
+        self.assertEqual(self.changes(), ["new"])
+
+    def cells_with(self, text):
+        cells = self.do(self.table.scan(self.cloud.documents.row(self.document_id).name)).cells
+        packed = b"state/", b"history-part/"
+        return [
+            each.col
+            for each in cells
+            if text in (zlib.decompress(each.value) if each.col.startswith(packed) else each.value)
+        ]
+
+    def test_old_text_leaves_the_log_and_earlier_generations(self):
+        ann = self.editor("ann")
+        ann.type("secret")
+        self.settle()
+        self.renew()
+        ann.type(" secret")
+        self.wait()
+        ann.type("", replacing="secret secret")
+        self.settle()
+        kinds = {each.partition(b"/")[0] for each in self.cells_with(b"secret")}
+        self.assertLessEqual({b"state", b"log", b"late"}, kinds)
+        self.delete_versions()
+        self.assertEqual(self.cells_with(b"secret"), [])
+        ann.type("a")
+        self.check_text(FIRST + "a", ann)
+
+    def test_old_text_leaves_the_snapshot_of_a_replaced_file(self):
+        self.put(b"new")
+        self.delete_versions()
+        self.assertEqual(self.cells_with(b"two"), [])
+
+    def test_unsaved_edits_stay(self):
+        ann = self.editor("ann")
+        ann.type("a")
+        self.wait()
+        self.put(b"zero\n" + FIRST.encode())
+        self.delete_versions()
+        self.assertNotIn(FIRST.encode(), self.versions())
+        self.check_text(f"zero\n{FIRST}a", ann)
+
+    def test_a_text_that_was_replaced_by_no_text_does_not_return(self):
+        self.put(b"\0\0\0\xff\x01")
+        self.delete_versions()
+        self.assertEqual(self.versions(), [])
+        self.put(b"new")
         self.assertEqual(self.changes(), ["new"])
 
     def test_a_deleted_document_gets_no_cell(self):
