@@ -129,6 +129,7 @@ class Saver:
             replace=file.version,
             must_replace=True,
             keeps_version=not goes_on,
+            is_typed=True,
             operations=marking,
         )
         began = head.stretch_began if goes_on else now

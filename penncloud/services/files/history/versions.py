@@ -36,6 +36,10 @@ _DAY_S: Final = 24 * _HOUR_S
 # Up to this age, one version of each interval is kept; of older ones, one of each week.
 _INTERVALS: Final = ((_HOUR_S, _MINUTE_S), (_DAY_S, _HOUR_S), (30 * _DAY_S, _DAY_S))
 _LONGEST_INTERVAL_S: Final = 7 * _DAY_S
+# What people have typed together is on none of their computers, and an outdated upload can replace it at any
+# moment. So the latest such versions are not thinned out for a while.
+TYPED_VERSIONS: Final = 50
+TYPED_KEPT_S: Final = 30 * _DAY_S
 # Versions that one mutation deletes. It may have 256 sub-operations.
 _DELETED_AT_ONCE: Final = 60
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
@@ -59,6 +63,7 @@ def append_version(replaced: Entry, now: float) -> AppendCell:
         replaced.blob,
         checksum=replaced.checksum,
         author=replaced.author,
+        is_typed=replaced.is_typed,
     )
     return VERSIONS.under(replaced.id).append(version)
 
@@ -193,6 +198,7 @@ def superfluous_versions(versions: Sequence[FileVersion], now: float) -> list[Fi
     """
     kept: set[tuple[float, float]] = set()
     superfluous: list[FileVersion] = []
+    typed = [each for each in versions if each.is_typed][-TYPED_VERSIONS:]
     for version in versions:
         age_s = now - version.replaced
         interval_s = next(
@@ -200,7 +206,7 @@ def superfluous_versions(versions: Sequence[FileVersion], now: float) -> list[Fi
             _LONGEST_INTERVAL_S,
         )
         interval = interval_s, version.replaced // interval_s
-        if interval in kept:
+        if interval in kept and not (age_s < TYPED_KEPT_S and version in typed):
             superfluous.append(version)
         kept.add(interval)
     return superfluous

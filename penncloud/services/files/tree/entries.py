@@ -95,6 +95,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     denied: tuple[str, ...] = ()  # the values of `Use` that its share or link excludes
     note: str = ""  # of its share, if it has an `owner`
     hides_view: bool = False  # its download is denied, and the user's name for it has another type
+    is_typed: bool = False  # The content was written by the file's document.
 
     @property
     def is_folder(self) -> bool:
@@ -141,6 +142,7 @@ class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
     blob: BlobRef
     checksum: str = ""
     author: str = ""  # see `Entry`
+    is_typed: bool = False  # likewise
     # These are not stored. They are equal unless the cell has been restored from a backup.
     number: int = 0
     cell_version: int = 0
@@ -154,6 +156,7 @@ class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
             blob=self.blob,
             checksum=self.checksum,
             author=self.author,
+            is_typed=self.is_typed,
         )
 
 

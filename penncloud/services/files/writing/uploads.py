@@ -101,6 +101,7 @@ class NewFile:
     operations: Sequence[SubOperation] = ()  # further ones for the mutation that creates the file
     must_replace: bool = False  # raise NoSuchEntry if the name is free
     keeps_version: bool = True  # of the replaced content
+    is_typed: bool = False  # see `Entry`
 
 
 # Has the arguments of `Uploads.store`.
@@ -347,6 +348,7 @@ class Uploads:
             properties=properties if file.properties is None else file.properties,
             backup=file.backup,
             author=self._tree.actor,
+            is_typed=file.is_typed,
         )
 
     async def delete_old_marks(self) -> float | None:

@@ -105,6 +105,7 @@ class DocumentCase(SynchronousTestCase):
         self.servers = servers = Servers(Snapshot({}))
         self.table, self.do, self.cloud = servers.table, servers.wait, servers.cloud
         other = start_frontend(servers.clock, table=self.table, environment=self.cloud.environment)
+        self.other_frontend = other
         self._sites, self._editors, self._ids = (servers.web, other.site), [], count(1)
         self.sessions = {
             name: self.do(

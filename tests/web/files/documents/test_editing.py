@@ -2,13 +2,15 @@
 
 from random import Random
 
+from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents.presence import EXPIRE_S
-from penncloud.services.files.documents.renewal import KEPT_S
+from penncloud.services.files.documents.renewal import KEPT_S, renew
 from penncloud.services.files.documents.replica import MAX_OVERHEAD_BYTES, MAX_UNSAVED_BYTES
 from penncloud.services.files.documents.saving import EMPTIED_S, STRETCH_PAUSE_S
 from penncloud.services.files.documents.service import IDLE_S
+from penncloud.services.files.history.versions import TYPED_KEPT_S, TYPED_VERSIONS
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.tree.entries import Item
 from penncloud.store.table import Unavailable
@@ -87,6 +89,12 @@ class TogetherTests(DocumentCase):
             bob.refusals, ["this change is damaged", "a document can have up to 1.0 MB"]
         )
 
+    def test_second_update_before_the_answer_ends_the_connection(self):
+        bob = self.editor("bob")
+        for _ in range(3):
+            bob.send("update", generation=bob.generation, update="AAA=")
+        self.assertIn("does not understand", "".join(bob.socket.texts(0)))
+
     def test_unknown_or_huge_message_ends_the_connection_with_a_reason(self):
         for fields, reason in (
             ({}, "does not understand"),
@@ -147,6 +155,23 @@ class FileTests(DocumentCase):
         self.wait()
         self.put("zéro\none\n2\n".encode())
         self.check_text("zéro\none and a half\n2\n", ann, bob)
+
+    def test_latest_texts_that_outdated_uploads_replace_stay_as_versions(self):
+        ann, typed = self.editor("ann"), []
+        for number in range(TYPED_VERSIONS + 5):
+            ann.type(f"x{number}")
+            self.wait(0.15)
+            self.do(self.cloud.documents.save(self.document_id))
+            typed.append(self.content())
+            self.put(b"one\ntwo\n")
+        self.put(b"one\ntwo\n")
+        kept = set(typed) & set(self.versions())
+        self.assertLessEqual(set(typed[-TYPED_VERSIONS:]), kept)
+        self.assertLess(len(kept), len(typed))
+        ann.disconnect()
+        self.servers.clock.advance(TYPED_KEPT_S)
+        self.put(b"later")
+        self.assertLess(len(self.versions()), TYPED_VERSIONS)
 
     def test_change_from_outside_is_not_written_again(self):
         ann, file = self.editor("ann"), self.put(b"new")
@@ -243,6 +268,18 @@ class FailureTests(DocumentCase):
         crash.stop()
         self.check_text("one\ntwo\nthree\nfour\n", ann)
 
+    def test_save_does_not_overwrite_an_upload_that_overtakes_it(self):
+        ann, upload = self.editor("ann"), Deferred()
+        ann.type("three")
+        self.wait()
+        other = self.other_frontend.context.cloud.files.home("ann")
+        held = self.table.before(WRITES, lambda x: upload if x.row == b"files/ann" else None)
+        self.settle()
+        held.stop()
+        self.do(other.create_file(self.folder.id, "a.md", b"1\ntwo\n", overwrite=True))
+        upload.callback(None)
+        self.check_text("1\ntwo\nthree", ann)
+
     def test_each_edit_is_there_once_after_random_delays_and_failures(self):
         chance, words = Random(1), ["one", "two"]
         editors = [self.editor("bob", frontend=number % 2) for number in range(4)]
@@ -323,6 +360,27 @@ class RenewalTests(DocumentCase):
             self.wait()
         bob.connect()
         self.check_text("😀\nzero\none\n2\nthree\nfour\n", ann, bob)
+
+    def test_edit_that_overtakes_a_renewal_stays(self):
+        ann = self.editor("ann")
+        cut = self.do(self.cloud.documents.save(self.document_id)).cut()
+        ann.type("three")
+        self.wait()
+        self.do(renew(self.cloud.environment, cut))
+        self.check_text("one\ntwo\nthree", ann)
+
+    def test_offline_edit_that_reaches_two_frontends_at_once_merges_once(self):
+        tabs = self.editor("bob"), self.editor("bob", frontend=1)
+        tabs[0].type("three")
+        late = tabs[0].unconfirmed.pop()
+        self.renew()
+        self.wait()
+        slow = self.table.before(WRITES, lambda _: deferLater(self.servers.clock, 0.2))
+        for each in tabs:
+            each.unconfirmed.append(late)
+        self.wait(1)
+        slow.stop()
+        self.check_text("one\ntwo\nthree", *tabs)
 
     def test_edit_of_a_forgotten_generation_is_refused(self):
         bob = self.editor("bob")
