@@ -64,6 +64,32 @@ class MessageTests(SynchronousTestCase):
                 self.assertEqual((day, number_text(1234.5, 1), first_weekday()), expected)
 
 
+class PartialCatalogueTests(SynchronousTestCase):
+    def read(self, entries):
+        path = Path(self.mktemp())
+        rule = (
+            "nplurals=3; plural=(n==1 ? 0 : n%10>=2 && n%10<=4 && (n%100<10 || n%100>=20) ? 1 : 2);"
+        )
+        path.write_text(f'msgid ""\nmsgstr "Language: pl\\nPlural-Forms: {rule}\\n"\n\n{entries}\n')
+        return read_catalogue(path)
+
+    def test_rule_of_the_language_chooses_among_three_forms(self):
+        catalogue = self.read(
+            'msgid "day"\nmsgid_plural "days"\nmsgstr[0] "a"\nmsgstr[1] "b"\nmsgstr[2] "c"'
+        )
+        forms = [catalogue.find("", "day", "days", count) for count in (0, 1, 2, 5, 12, 22)]
+        self.assertEqual("".join(forms), "cabccb")
+
+    def test_missing_and_unfinished_texts_are_english(self):
+        for entry in (
+            "",
+            'msgid "day"\nmsgstr ""',
+            '#, fuzzy\nmsgid "day"\nmsgstr "a"',
+            'msgid "day"\nmsgid_plural "days"\nmsgstr[0] "a"\nmsgstr[1] "b"',
+        ):
+            self.assertEqual(self.read(entry).find("", "day"), "day", entry)
+
+
 class MarkupTests(SynchronousTestCase):
     def test_translation_with_other_tags_or_values_is_not_used(self):
         path, english = Path(self.mktemp()), "<a>{name}</a>"

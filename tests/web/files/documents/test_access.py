@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from penncloud.services.files.documents.participants import RECHECK_S
 from penncloud.services.files.documents.rooms import MAX_ROOMS_PER_VISITOR
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.identity.grants import Terms
@@ -73,6 +74,29 @@ class UserTests(AccessCase):
             self.shares.share(self.folder, "bob", can_edit=True, terms=Terms(denied=("change",)))
         )
         self.check_only_reads(self.editor("bob"))
+
+    def test_other_name_does_not_show_a_file_whose_download_is_denied(self):
+        self.do(
+            self.shares.share(self.file, "eve", can_edit=False, terms=Terms(denied=("download",)))
+        )
+        self.assertEqual(self.editor("eve").text, "one\ntwo\n")
+        self.do(self.cloud.files.home("eve").rename(Item(ROOT, "a.md"), "a.png"))
+        self.check_refused(self.editor("eve"))
+
+    def test_change_in_the_files_of_the_recipient_is_noticed_in_time(self):
+        self.do(self.shares.share(self.file, "eve", can_edit=True))
+        eve = self.editor("eve")
+        self.do(self.cloud.files.home("eve").rename(Item(ROOT, "a.md"), "b.md"))
+        self.servers.clock.advance(RECHECK_S)
+        self.wait()
+        self.assertEqual(eve.status["name"], "b.md")
+
+    def test_only_an_editor_can_have_the_document_renewed(self):
+        self.do(self.shares.share(self.folder, "bob", can_edit=False))
+        for user, renewals in (("bob", 0), ("ann", 1)):
+            self.editor(user).send("differs")
+            self.settle()
+            self.assertEqual(len(self.head().retired), renewals)
 
     def test_open_documents_of_a_user_are_limited(self):
         for number in range(MAX_ROOMS_PER_VISITOR):
