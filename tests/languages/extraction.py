@@ -23,6 +23,8 @@ from penncloud.platform.i18n.catalogues import (
 )
 
 ROOT = Path(__file__).resolve().parents[2]
+# Other languages may lag behind, so that a new text does not wait for their translators.
+COMPLETE = ("de", "es", "fr", "zh_Hans")
 _TEXTS = {"tr": 1, "trc": 2, "trn": 2}
 _CALL = re.compile(r"(?<![\w$])(tr[cn]?)\(")
 _STRING = re.compile(r'\s*("(?:[^"\\]|\\.)*")\s*[,)]')
@@ -124,14 +126,14 @@ def write(path, catalog):
         write_po(file, catalog, width=0, ignore_obsolete=True, include_lineno=False)
 
 
-def faults_of(catalog):
+def faults_of(path):
     """Return the faults of the translations in a catalogue."""
     found = (
         (x, "it is unfinished" if x.fuzzy else fault_of(as_forms(x.id), as_forms(x.string)))
-        for x in catalog
-        if x.id
+        for x in read(path)
+        if x.id and (path.stem in COMPLETE or (all(as_forms(x.string)) and not x.fuzzy))
     )
-    return [f"{catalog.locale}: {entry.id!r}: {fault}" for entry, fault in found if fault]
+    return [f"{path.stem}: {entry.id!r}: {fault}" for entry, fault in found if fault]
 
 
 def update():
@@ -143,7 +145,7 @@ def update():
         catalog = read(path)
         catalog.update(template, no_fuzzy_matching=True)
         write(path, catalog)
-        faults = faults + faults_of(read(path))
+        faults = faults + faults_of(path)
     return faults
 
 

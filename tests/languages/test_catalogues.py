@@ -1,5 +1,7 @@
 """Each text for users is marked, is in the catalogues, and is translated."""
 
+from pathlib import Path
+
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.i18n.catalogues import DIRECTORY, TEMPLATE
@@ -32,7 +34,13 @@ class CatalogueTests(SynchronousTestCase):
             different = _entries(read(path)) ^ _entries(extract()[0])
             self.assertEqual(different, set(), f"run scripts/translations for {path.name}")
 
+    def test_further_language_may_lack_texts_but_not_values(self):
+        folder = Path(self.mktemp())
+        folder.mkdir()
+        for name in ("de.po", "pl.po"):
+            (folder / name).write_text('msgid "a"\nmsgstr ""\n\nmsgid "{b}"\nmsgstr "b"\n')
+        self.assertIn("de: 'a': it is missing", faults_of(folder / "de.po"))
+        self.assertEqual(faults_of(folder / "pl.po"), ["pl: '{b}': its values differ"])
+
     def test_translations_are_complete_and_have_the_same_values(self):
-        self.assertEqual(
-            [fault for x in DIRECTORY.glob("*.po") for fault in faults_of(read(x))], []
-        )
+        self.assertEqual([fault for x in DIRECTORY.glob("*.po") for fault in faults_of(x)], [])
