@@ -41,6 +41,7 @@ class CalendarsFeature(Feature):
     """Calendars with events, tasks and journal entries."""
 
     name = FEATURE
+    usage_label = trc("what takes space", "calendars")
     rows = (CALENDAR_ROWS, PERSONAL_ROWS, LINK_ROW)
     group_switch = "has_calendar"
     has_pages = True

@@ -50,6 +50,7 @@ class ContactsFeature(Feature):
     """Address books."""
 
     name = "contacts"
+    usage_label = trc("what takes space", "contacts")
     rows = (CONTACT_ROWS,)
     has_pages = True
     result_kinds = (CONTACT,)

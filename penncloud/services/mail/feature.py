@@ -75,6 +75,7 @@ class MailFeature(Feature):
     """Mailboxes, aliases and the queue of outgoing mail."""
 
     name = "mail"
+    usage_label = trc("what takes space", "mail")
     rows = (
         MAILBOX_ROWS,
         INDEX_ROWS,

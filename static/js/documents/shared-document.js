@@ -92,7 +92,9 @@ export class SharedDocument extends EventTarget {
   setCursor(cursor) {
     if (cursor !== this.#cursor) {
       this.#cursor = cursor;
-      this.#cursorTimer ??= setTimeout(() => this.#sendCursor(), CURSOR_MS);
+      if (!this.#cursorTimer) {
+        this.#cursorTimer = setTimeout(() => this.#sendCursor(), CURSOR_MS);
+      }
     }
   }
 

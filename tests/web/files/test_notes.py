@@ -146,18 +146,18 @@ class PageTests(NotesCase):
         self.assertIn("This file does not exist", page.text)
         self.assertIn("data-note-save", page.text)
 
-    async def test_viewer_leads_only_editors_to_the_editor(self):
+    async def test_viewer_leads_to_an_editor_with_the_right_of_the_user(self):
         await self.home.create_folder(ROOT, "Lab")
         await self.save(self.ada, "/Lab/a.md", "</textarea><b>")
         share = {"path": "/Lab", "recipient": "grace"}
         await self.ada.call("POST", "/shares", share | {"can_edit": True})
         grace = await self.browser("grace")
         viewer = await grace.get("/files/Lab/a.md?preview=1")
-        url = html.unescape(re.search(r'href="(/file/edit[^"]+)', viewer.text)[1])
+        url = html.unescape(re.search(r'href="(/file/edit[^"]+)', viewer.text)[1]) + "&plain=1"
         self.assertIn(
             "autofocus>\n&lt;/textarea&gt;&lt;b&gt;</textarea>", (await grace.get(url)).text
         )
         await self.ada.call("POST", "/shares", share)
-        self.assertNotIn("/file/edit", (await grace.get("/files/Lab/a.md?preview=1")).text)
+        self.assertIn("Follow live", (await grace.get("/files/Lab/a.md?preview=1")).text)
         self.assertIn("readonly>", (await grace.get(url)).text)
         self.assertEqual((await (await self.browser("admin")).get(url)).status, 404)

@@ -67,6 +67,7 @@ class Replica:
     _unsaved: list[Sequence[Change]] = field(factory=list)
     _unsaved_bytes: int = 0
     _news: list[bytes] = field(factory=list)
+    reads: int = 0  # calls of `catch_up`
 
     @staticmethod
     @retry_on_conflict
@@ -90,6 +91,11 @@ class Replica:
         return not self._unsaved
 
     @property
+    def has_gap(self) -> bool:
+        """Whether another process has appended just before this one."""
+        return bool(self._early)
+
+    @property
     def is_full(self) -> bool:
         is_worn = self.head.snapshot.overhead_bytes > MAX_OVERHEAD_BYTES
         return is_worn or self.text.cpu_s > MAX_CPU_S or self._unsaved_bytes > MAX_UNSAVED_BYTES
@@ -100,7 +106,7 @@ class Replica:
         return news
 
     def cut(self) -> Cut:
-        """Return the present state. After `append`, catch up first."""
+        """Return the present state. If it `has_gap`, catch up first."""
         text, unsaved = self.text, tuple(self._unsaved)
         return Cut(self.row, self.head, self.head_version, unsaved, str(text), text.state())
 
@@ -108,6 +114,7 @@ class Replica:
         self, columns: Sequence[Column[Any]] = (), ranges: Sequence[Range] = ()
     ) -> Loaded:
         """Read what has changed, and other cells with the same request. Raises Conflict, NoSuchDocument."""
+        self.reads += 1
         while True:
             span = LOG.after(self.position)
             loaded = await self.row.load([HEAD, *columns], [span.first(PAGE_CELLS), *ranges])

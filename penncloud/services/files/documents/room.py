@@ -1,8 +1,8 @@
 """A document with its open editors in one process.
 
-A room works in rounds, whose cost hardly depends on the number of people: it stores the waiting updates with
-one mutation, reads those of other processes, and sends everybody the same message. Rights are checked after
-an update has arrived and before it is stored, and again between reading and sending.
+A room works in rounds, whose cost hardly depends on the number of people: it reads the updates of other
+processes, checks all rights, stores the waiting updates with one mutation, and sends everybody the same
+message. Whatever it stores or sends has arrived before the check.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.long_work import paced
-from penncloud.services.base.records import Row
+from penncloud.services.base.records import Loaded, Row
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents import messages
@@ -35,7 +35,6 @@ from penncloud.services.files.documents.saving import Saver
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.shared_text import TextSpoiled
 from penncloud.services.files.documents.updates import BadUpdate
-from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
 from penncloud.store.table import Conflict, Subscription
 
@@ -131,13 +130,7 @@ class Room:
             began_s, self._has_work = self._clock.seconds(), False
             self._changed_versions.clear()
             self._watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
-            if not replica.is_full:
-                cpu_s = replica.text.cpu_s + late_edits.cpu_s
-                try:
-                    await self._store_updates(replica, late_edits)
-                finally:
-                    await self._rest_after(replica.text.cpu_s + late_edits.cpu_s - cpu_s)
-            etag = await self._send_news(replica)
+            etag = await self._exchange(replica, late_edits)
             self._is_saved = replica.is_saved
             self._save_if_due(replica, etag)
             if self._presence.due_s <= self._clock.seconds():
@@ -145,12 +138,41 @@ class Room:
             round_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
             await self._wait(began_s + round_s, is_pause=True)
             has_updates = not replica.is_full and any(each.update for each in self.participants)
-            # The round has read the row after its own write.
+            # The round knows its own write.
             has_news = self._changed_versions - {replica.appended_version}
             if not (self._has_work or has_updates or has_news):
                 await self._wait(
                     min(began_s + QUIET_S, self._presence.due_s, self._save_times.due_s)
                 )
+
+    async def _exchange(self, replica: Replica, late_edits: LateEdits) -> str:
+        """Store and send what has arrived. Return the ETag of the file."""
+        waiting = {x: x.update for x in self.participants if x.update and not x.hello}
+        jobs = self._trees.storage.common.jobs
+        if waiting:
+            await jobs.report_change(SAVING, self._id)
+        loaded, allowed, etag = await self._read(replica)
+        if waiting and not replica.is_full:
+            reads, cpu_s = replica.reads, replica.text.cpu_s + late_edits.cpu_s
+            try:
+                await self._store(
+                    {x: waiting[x] for x in allowed if x in waiting}, replica, late_edits
+                )
+            finally:
+                await self._rest_after(replica.text.cpu_s + late_edits.cpu_s - cpu_s)
+            await jobs.report_change(SAVING, self._id)  # The first run may have begun meanwhile.
+            if replica.has_gap or replica.reads != reads:
+                loaded, allowed, etag = await self._read(replica)
+        await self._send_news(replica, loaded, allowed)
+        return etag
+
+    async def _read(self, replica: Replica) -> tuple[Loaded, list[Participant], str]:
+        """Catch up. Return the other cells, the participants who may see all that, and the file's ETag."""
+        early = set(self.participants)  # A later one can know more than the following read.
+        loaded = await replica.catch_up([COMMENT_CHANGES], [PRESENT.first(MAX_PROCESSES)])
+        await self._trees.table.poll_watches()  # for the ends of logins
+        allowed, file = await self.participants.check(replica.head.address)
+        return loaded, [each for each in allowed if each in early], file.etag
 
     async def _rest_after(self, cpu_s: float) -> None:
         """Leave most of the time to other clients after updates that were slow to apply."""
@@ -177,17 +199,12 @@ class Room:
 
     # -- storing updates -------------------------------------------------------------------------------
 
-    async def _store_updates(self, replica: Replica, late_edits: LateEdits) -> None:
-        # An editor that waits for the text can have seen updates elsewhere that the replica lacks.
-        waiting = {x: x.update for x in self.participants if x.update and not x.hello}
-        if not waiting:
-            return
-        jobs, self._is_saved = self._trees.storage.common.jobs, False
-        await jobs.report_change(SAVING, self._id)
-        allowed, _ = await self.participants.check(_address(replica))
+    async def _store(
+        self, updates: dict[Participant, Update], replica: Replica, late_edits: LateEdits
+    ) -> None:
+        self._is_saved = False
         batch: dict[Participant, Change] = {}
-        async for sender in paced(self._environment, [x for x in allowed if x in waiting]):
-            update = waiting[sender]
+        async for sender, update in paced(self._environment, updates.items()):
             size_bytes = len(update.update) + sum(len(each.update) for each in batch.values())
             if update.generation != replica.head.generation or size_bytes > _BATCH_BYTES:
                 await self._append(replica, batch)
@@ -196,7 +213,6 @@ class Room:
             ):
                 batch[sender] = change
         await self._append(replica, batch)
-        await jobs.report_change(SAVING, self._id)  # The first run may have begun meanwhile.
 
     async def _append(self, replica: Replica, batch: dict[Participant, Change]) -> None:
         if batch:
@@ -206,16 +222,13 @@ class Room:
 
     # -- sending ---------------------------------------------------------------------------------------
 
-    async def _send_news(self, replica: Replica) -> str:
-        """Read and send what has changed. Return the ETag of the file."""
-        early = set(self.participants)  # A later one can know more than the following read.
-        loaded = await replica.catch_up([COMMENT_CHANGES], [PRESENT.first(MAX_PROCESSES)])
-        await self._trees.table.poll_watches()  # for the ends of logins
-        allowed, file = await self.participants.check(_address(replica))
+    async def _send_news(
+        self, replica: Replica, loaded: Loaded, allowed: list[Participant]
+    ) -> None:
         people = self._presence.update({x.key: x.person for x in allowed}, loaded.page(PRESENT))
         common = self._common_messages(replica, people)
         head, comments = replica.head, loaded[COMMENT_CHANGES].value_or(0)
-        async for each in paced(self._environment, [x for x in allowed if x in early]):
+        async for each in paced(self._environment, allowed):
             for text in [self._state(replica, each, each.hello)] if each.hello else common:
                 each.connection.send(text)
             seen = each.document
@@ -232,7 +245,6 @@ class Room:
                 each.connection.send(encode(status))
             each.hello, each.status = None, status
         self._sent = messages.Hello("", head.generation, replica.text.state_vector())
-        return file.etag
 
     def _common_messages(self, replica: Replica, people: dict[str, Person | None]) -> list[str]:
         updates, now_s = replica.take_news(), self._clock.seconds()
@@ -294,7 +306,3 @@ async def _accept(
 def _answer(sender: Participant, text: str) -> None:
     sender.update = None
     sender.connection.send(text)
-
-
-def _address(replica: Replica) -> Address:
-    return Address(replica.head.owner, replica.head.file_id)

@@ -17,7 +17,6 @@ from penncloud.services.files.documents.comments.people import (
     MENTION,
     author_of,
     present_users,
-    readers_among,
 )
 from penncloud.services.files.documents.comments.rows import Author, Thread
 from penncloud.services.files.documents.comments.threads import (
@@ -65,7 +64,6 @@ class CommentRoutes:
     def __init__(self, context: WebContext) -> None:
         self._context = context
         self._cloud = context.cloud
-        self._trees = context.cloud.documents.trees
 
     def mount(self, app: Application) -> None:
         route = partial(app.route, access="public", max_body_bytes=_MAX_BODY_BYTES)
@@ -105,7 +103,7 @@ class CommentRoutes:
             raise WebError(403, tr("Guests cannot search for people."))
         typed = unicodedata.normalize("NFKC", request.query.text("q", ""))
         people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
-        readers = await readers_among(self._trees, document.address, [x.name for x in people])
+        readers = await self._cloud.documents.readers_among(document, [x.name for x in people])
         people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))
         return self._context.page(
             request, "files/document-comments-people.html", people=people, readers=readers
@@ -134,11 +132,11 @@ class CommentRoutes:
     async def _open(self, request: WebRequest, document_id: str) -> tuple[Document[Read], Author]:
         document = await open_document(self._cloud, request, document_id)
         secret = request.getHeader("x-guest-secret") or ""
-        return document, await author_of(self._trees.table, document.visitor, secret)
+        return document, await author_of(self._cloud.table, document.visitor, secret)
 
     async def _commenter(self, request: WebRequest, document_id: str) -> Commenter:
         document, author = await self._open(request, document_id)
-        return Commenter(self._trees, document.require(Edit), author)
+        return self._cloud.documents.commenter(document.require(Edit), author)
 
     async def _people(self, threads: list[Thread], *, with_photos: bool) -> dict[Author, Person]:
         """Return the profiles of the authors whose accounts still exist."""
@@ -146,5 +144,5 @@ class CommentRoutes:
         profiles = await self._cloud.people.get_many(sorted(names))
         return {
             each: profiles[each.name] if with_photos else replace(profiles[each.name], photo="")
-            for each in await present_users(self._trees.table, names)
+            for each in await present_users(self._cloud.table, names)
         }
