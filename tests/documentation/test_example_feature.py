@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.documentation.generated import DOCS, ROOT
+from tests.languages.unmarked import unmarked
 
 _FILE = re.compile(r"^`([\w/.]+)`:\n\n```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 
@@ -42,6 +43,7 @@ class ExampleFeatureTests(SynchronousTestCase):
                 if path.name != "web":
                     (checkout / path.relative_to(ROOT)).symlink_to(path)
             self.add_files(checkout, files)
+            self.assertEqual(unmarked(*{checkout / name for name, _, _ in files}), [])
             done = subprocess.run(
                 [sys.executable, "-m", "twisted.trial", "tests.web.test_memos"],
                 cwd=checkout,
