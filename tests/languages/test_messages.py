@@ -96,6 +96,8 @@ class MarkupTests(SynchronousTestCase):
         for text in (
             "<a href=x>{name}</a>",
             "<script><a>{name}</a>",
+            "<script></script><a>{name}</a>",
+            "{name}",
             "</a>{name}<a>",
             "<a>{x}</a>",
             "<a>{name}</a>!",

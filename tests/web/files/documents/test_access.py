@@ -2,8 +2,11 @@
 
 from msgspec.structs import replace
 
+from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.documents.participants import RECHECK_S
 from penncloud.services.files.documents.rooms import MAX_ROOMS_PER_VISITOR
+from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.identity.grants import Terms
 from tests.web.files.documents.case import DocumentCase
@@ -123,6 +126,11 @@ class GuestTests(AccessCase):
         self.check_refused(self.guest(self.put(b"", "other.md"), can_edit=True))
         self.check_refused(self.guest(can_upload=True))
         self.check_refused(self.guest(password_hash="hash"))
+
+    def test_link_does_not_open_the_copy_that_an_heir_has_with_the_same_id(self):
+        guest = Guest(self.do(self.shares.create_link(self.file)).token, "")
+        with self.assertRaises(NoSuchLink):
+            self.do(guest.find(self.cloud.documents.trees, Address("bob", self.file.id)))
 
     def test_link_stops_allowing_edits(self):
         guest = self.guest(can_edit=True)
