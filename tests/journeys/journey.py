@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Any, Final
 from urllib.parse import urljoin
 
 from playwright.sync_api import Page, expect
@@ -25,7 +25,7 @@ class Journey(SynchronousTestCase):
     needs_full_browser = False
     service_workers = "block"  # or "allow"
     # "small" has one coordinator and storage server, "replicas" three each, and "postgres" a database and
-    # a bucket instead. There are always two frontends.
+    # a bucket instead. "demo" is "small" with sample data. There are always two frontends.
     store = "small"
 
     def setUp(self) -> None:
@@ -40,14 +40,15 @@ class Journey(SynchronousTestCase):
     def cluster(self) -> VisitedCluster:
         return SHARED.cluster
 
-    def new_visitor(self, name: str) -> Visitor:
+    def new_visitor(self, name: str, **options: Any) -> Visitor:
         """Return a visitor with a new browser profile, whose pages are checked at the end of the
-        test."""
+        test. `options` are those of Browser.new_context."""
         visitor = SHARED.browser.visitor(
             name,
             needs_full_browser=self.needs_full_browser,
             accept_downloads=True,
             service_workers=self.service_workers,
+            **options,
         )
         self.addCleanup(visitor.close)
         self.addCleanup(visitor.check)

@@ -44,6 +44,8 @@ class VisitedCluster(RunningCluster):
 
 
 def _options(store):
+    if store == "demo":
+        return (*WITHOUT_REPLICAS, "--demo")
     if store != "postgres":
         return () if store == "replicas" else WITHOUT_REPLICAS
     bucket = s3_server.shared_server().create_bucket(f"journeys-{os.urandom(4).hex()}")

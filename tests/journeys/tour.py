@@ -1,0 +1,167 @@
+"""A tour through every kind of page of `penncloud up --demo`, in any language."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from playwright.sync_api import Page
+
+from penncloud.cli.demo.samples import PASSWORD
+from penncloud.services.files.tree.entries import ROOT
+from tests.journeys.browser import DESKTOP, PHONE, Visitor
+from tests.journeys.journey import ADMIN_PASSWORD
+from tests.processes.user import User
+from tests.waiting import PATIENCE_S
+
+
+class Stop(NamedTuple):
+    """A page. The other fields are selectors, in the order of their use."""
+
+    path: str
+    links: tuple[str, ...] = ()  # lead to a page whose address differs between clouds
+    ready: str = ""  # exists when the scripts have filled the page
+    clicks: tuple[str, ...] = ()
+    opened: str = "dialog[open]"  # appears after the clicks
+
+
+def _pages(prefix: str, names: str) -> list[Stop]:
+    return [Stop(f"{prefix}/{name}") for name in names.split()]
+
+
+_NOTES: Final = f"/file/edit?folder={ROOT}&name=notes.md"
+_SAVED: Final = '[data-document][data-state="saved"]'
+_SHARING: Final = '.given li:has-text("Measurements") a.button'
+_AGENDA: Final = "/calendar?view=agenda"
+AREAS: Final = {
+    "guest": _pages("", "login signup forgot"),
+    "account": [
+        Stop("/"),
+        *_pages("", "search?q=Thursday notifications notifications/settings account"),
+        *_pages("/account", "profile groups groups/lab mail-apps calendar-apps file-apps phone"),
+        *_pages("/account", "old-mail push tokens two-factor"),
+    ],
+    "mail": [
+        *_pages("/mail", "inbox inbox/6 junk/1 trash @office search?q=the compose"),
+        *_pages("/mail", "settings settings/filter"),
+        Stop("/mail/compose", clicks=("#attach-from-cloud",), opened=".picker[open] li"),
+        Stop("/mail/inbox/7", clicks=(".tools [data-snooze]",)),
+    ],
+    "files": [
+        *_pages("/files", "Photos/ lab/"),
+        *_pages("/file", "recent shared storage trash search?q=turin"),
+        Stop("/files/", clicks=('[data-tool="new-folder"]',)),
+        Stop("/files/", clicks=('a[href*="budget"]',), opened=".viewer table"),
+        Stop("/files/Photos/", clicks=('a[href*="turin-2"]',), opened=".viewer .next"),
+        Stop(f"/file/details?folder={ROOT}&name=notes.md"),
+        Stop("/file/shared", links=(_SHARING,)),
+        Stop("/file/shared", links=(_SHARING, 'input[value*="/s/"]')),
+        Stop(_NOTES, ready=_SAVED),
+        Stop(_NOTES, ready=_SAVED, clicks=("[data-share]",), opened=".share[open] people-field"),
+        Stop(
+            _NOTES,
+            ready=_SAVED,
+            clicks=('[aria-controls="comments"]', '[data-command="find"]'),
+            opened="#comments:visible",
+        ),
+        Stop(_NOTES, ready=_SAVED, clicks=("[data-history-open]",), opened="[data-segment]"),
+    ],
+    "chat": [
+        *_pages(
+            "/chat",
+            "c/general c/general/details channels direct new list threads saved c/general/webhooks",
+        ),
+        Stop("/chat/c/general", clicks=('[data-tool="emoji"]',), opened=".emoji-list button"),
+        Stop(
+            "/chat/c/general",
+            clicks=(".message", '[popovertarget="message-menu"]'),
+            opened="#message-menu:popover-open",
+        ),
+        Stop("/chat/c/general", clicks=(".message .author",), opened="#profile-card h2"),
+    ],
+    "calendar": [
+        # A fixed date, because the grid differs with the day. The agenda has the events.
+        *(
+            Stop(f"/calendar?view={view}&date=2025-09-29", ready=".ec-day")
+            for view in ("week", "month")
+        ),
+        Stop(_AGENDA),
+        Stop("/calendar?view=tasks"),
+        *_pages("/calendar", "new add import rooms subscriptions preferences"),
+        Stop(_AGENDA, links=('a[href*="/events/"]:has-text("Grant planning")',)),
+        Stop(_AGENDA, links=('#calendars a[href$="/settings"]',)),
+    ],
+    "contacts": [
+        *_pages("", "contacts contacts/new contacts/books"),
+        Stop("/contacts", links=('a[href*="/cards/"]',)),
+    ],
+    "admin": [
+        *_pages("", "admin"),
+        *_pages(
+            "/admin", "servers servers/storage-1/stop add-machine history?range=3h users users/ada"
+        ),
+        *_pages("/admin", "add-user import deletions groups groups/lab addresses rooms links"),
+        *_pages("/admin", "mail-queue jobs dns backups settings tablets cells audit"),
+    ],
+}
+
+_SETTLE: Final = (
+    "() => new Promise(requestAnimationFrame).then(() => document.fonts.ready).then(() => {})"
+)
+# The menu of a message cannot open without one, so it has its own stop.
+_LAYERS: Final = "dialog, [popover]:not(#message-menu), details:has(> .menu)"
+# Nothing for a layer that is empty, or is a part of the page at this size.
+_LABEL: Final = """(layer) => layer.textContent.trim()
+  && (layer.matches("details") || !layer.checkVisibility())
+  && (layer.id || layer.getAttribute("aria-labelledby") || layer.className)"""
+_TOGGLE: Final = """(layer, isOpen) => {
+  if (!layer.isConnected) return;
+  if (layer.popover) layer.togglePopover(isOpen);
+  else if (layer.matches("details")) layer.open = isOpen;
+  else if (isOpen) layer.showModal();
+  else layer.close();
+}"""
+
+
+def log_in(visitor: Visitor, url: str, area: str) -> None:
+    if area != "guest":
+        name, password = ("admin", ADMIN_PASSWORD) if area == "admin" else ("ada", PASSWORD)
+        user = User(f"{url}/", name, timeout_s=PATIENCE_S)
+        user.log_in(password)
+        visitor.context.add_cookies(
+            [{"name": key, "value": value, "url": url} for key, value in user.cookies.items()]
+        )
+
+
+def visit(page: Page, url: str, stops: Iterable[Stop]) -> Iterator[str]:
+    """Show each page, menu and dialog on a desktop and a phone, and yield its name meanwhile."""
+    seen: set[str] = set()
+    sizes = [("desktop", DESKTOP), ("phone", PHONE)]
+    for stop in stops:
+        for device, (width, height) in sizes:
+            page.set_viewport_size({"width": width, "height": height})
+            # Scripts place what a click opens for the present size.
+            if device == sizes[0][0] or stop.clicks:
+                _open(page, url, stop)
+            page.evaluate(_SETTLE)
+            name = f"{device} {stop.path} {' '.join(stop.links + stop.clicks)}".strip()
+            yield name
+            for layer in () if stop.clicks else page.query_selector_all(_LAYERS):
+                if (label := layer.evaluate(_LABEL)) and device + label not in seen:
+                    seen.add(device + label)
+                    layer.evaluate(_TOGGLE, True)
+                    yield f"{name} {label}"
+                    layer.evaluate(_TOGGLE, False)
+        sizes.reverse()  # saves one change of size
+
+
+def _open(page: Page, url: str, stop: Stop) -> None:
+    page.goto(url + stop.path)
+    for selector in stop.links:
+        page.goto(page.locator(selector).first.evaluate("(link) => link.href ?? link.value"))
+    if stop.ready:
+        page.locator(stop.ready).first.wait_for(state="attached")
+    for selector in stop.clicks:
+        page.locator(f"{selector}:not(:disabled)").first.dispatch_event("click")
+    if stop.clicks:
+        page.locator(stop.opened).first.wait_for(state="attached")
