@@ -1,6 +1,7 @@
 """An open editor has the rights to its file, and loses them with it."""
 
 from msgspec.structs import replace
+from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.documents.participants import RECHECK_S
@@ -9,6 +10,8 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.identity.grants import Terms
+from penncloud.services.identity.rows import USER_ROWS
+from tests.harness.memory_table import READS
 from tests.web.files.documents.case import DocumentCase
 
 
@@ -63,6 +66,17 @@ class UserTests(AccessCase):
 
     def test_logout(self):
         self.check_ends(self.editor("bob"), self.cloud.sessions.end(self.sessions["bob"]))
+
+    def test_edit_waits_for_a_slow_check_of_the_login(self):
+        bob, clock = self.editor("bob", frontend=1), self.servers.clock
+        slow = self.table.before(
+            READS, lambda x: deferLater(clock, 1) if x.row == USER_ROWS.row("bob") else None
+        )
+        self.do(self.cloud.sessions.end(self.sessions["bob"]))
+        bob.type("late")
+        self.settle()
+        slow.stop()
+        self.check_text("one\ntwo\n")
 
     def test_account_is_disabled(self):
         self.check_ends(self.editor("bob"), self.cloud.accounts.set_enabled("bob", False))
