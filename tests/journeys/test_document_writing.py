@@ -121,6 +121,19 @@ class WritingJourney(EditorJourney):
             (SAMPLE, "{Control+a}x", "x"),
         )
 
+    def test_signs_of_ordinary_text_stay_visible(self) -> None:
+        self.open_editor("wrisigns")
+        self.check_writing(
+            ("", "Lehrer*in, Chef*in", r"Lehrer\*in, Chef\*in"),
+            ("**Sum:** 1‸", "*2*3 *a* ***b***", r"**Sum:** 1\*2\*3 *a* ***b***"),
+            ("很‸", "*好*", "很*好*"),
+            ("", r"\\nas\_a C:\.b", r"\\\\nas\\_a C:\\.b"),
+            ("", r"\# `C:\a*b` $\pi$", r"\# `C:\a*b` $\pi$"),
+            ("", ">50 came", r"\>50 came"),
+            ("", "- >=5", r"- \>=5"),
+            ("", "> 50", "> 50"),
+        )
+
     def test_headings_lists_quotes_and_code(self) -> None:
         self.open_editor("wriblock")
         self.check_writing(

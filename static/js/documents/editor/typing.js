@@ -16,6 +16,7 @@ import {
   lineAt,
   lineBefore,
   linesIn,
+  marksOf,
   spansAt,
   takesFormats,
   textAt,
@@ -82,14 +83,27 @@ export function formatsFor(state, { from, to }) {
   return state.field(pendingFormats)?.spans ?? spans.filter((span) => span.kind !== "link" || to <= span.to);
 }
 
+/** Return whether emphasis, code or a formula may have been begun in a line, and still needs its end. */
+function hasOpenMark(state, from, to) {
+  const paired = marksOf(inlineSyntax(state, from, to).spans);
+  const signs = [...state.sliceDoc(from, to).matchAll(/(?<!\\)[*`$]/g)].map(({ index }) => from + index);
+  return signs.some((at) => !paired.some((mark) => mark.from <= at && at < mark.to));
+}
+
 /** Return the source for typed text. It differs where a character would have an effect that nobody intends. */
 function sourceOfTyped(state, position, text, spans) {
   const line = lineAt(state, position);
   const before = state.sliceDoc(line.start, position);
   if (takesFormats(line) && !hasKind(spans, "code")) {
-    const isProduct = text === "*" && /\d$/.test(before) && !/(?<!\\)[*`$]/.test(before);
+    // As in "2*3" and "Lehrer*innen". In scripts without spaces, emphasis does begin after a letter.
+    const isStarInWord = text === "*" && /[\d\p{Cased}]$/u.test(before);
+    const isInPath = text === "\\" && /\b[A-Za-z]:$|\\\\\S*$/.test(before);
+    const beginsNetworkPath = text === "\\" && /(^|\s)\\$/.test(before);
+    if ((isStarInWord || isInPath || beginsNetworkPath) && !hasOpenMark(state, line.start, position)) {
+      return beginsNetworkPath ? text.repeat(3) : `\\${text}`;
+    }
     const breaksMarks = spans.length ? /^[*\\[\]]$/.test(text) : line.cells && text === "\\";
-    if (isProduct || breaksMarks) {
+    if (breaksMarks) {
       return `\\${text}`;
     }
     if (text === " " && before === "   ") {
@@ -104,6 +118,10 @@ function type(view, range, text) {
   const line = lineAt(state, range.from);
   if (text === "`" && isProse(line) && state.sliceDoc(line.start, line.to) === "``" && range.from === line.to) {
     return edit(view, { changes: { from: line.to, insert: `\`\n${continuation(line)}\`\`\`` }, selection: { anchor: line.to + 1 } });
+  }
+  // ">50" is a comparison, not a quote.
+  if (/^[\d=]$/.test(text) && range.from === line.to && line.quoteEnd === line.to && line.text.endsWith(">") && !lineBefore(state, line)?.quotes) {
+    return edit(view, { ...replaceText(state, { from: line.to - 1, to: line.to }, `\\>${text}`), userEvent: "input.type" });
   }
   const isEverything = range.from === 0 && range.to > 0 && range.to === state.doc.length;
   const spans = text.includes("\n") || isEverything ? [] : formatsFor(state, range);
