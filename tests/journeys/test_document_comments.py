@@ -123,6 +123,20 @@ class CommentJourney(DocumentJourney):
         bob.page.reload()
         check_highlights(["the", "M😀ay"], *pages)
 
+    def test_comment_returns_with_a_restored_text(self):
+        ann, bob = self.open_together(TEXT, "rieke", "rasmus")
+        pages = ann.page, bob.page
+        comment(ann.page, "Monday", "When?")
+        check_highlights(["Monday"], *pages)
+        self.type_at(ann.page, "Control+a", "y")
+        check_highlights([], *pages)
+        ann.page.get_by_role("button", name="History").click()
+        ann.page.get_by_role("button", name="Initial state").click()
+        expect(ann.page.get_by_role("region", name="Changes")).not_to_contain_text("rieke")
+        ann.page.get_by_role("button", name="Restore", exact=True).click()
+        self.wait_for_text(TEXT, *pages)
+        check_highlights(["Monday"], *pages)
+
     def test_guest_comments_on_a_phone(self):
         [ann] = self.open_together(TEXT, "gesine")
         link = self.call(

@@ -156,5 +156,10 @@ function findInserted({ cut, place }, insertions, source) {
       }
     }
   }
+  // A restored text arrives in pieces, around the letters that it shares with the text before it.
+  if (insertions.some(({ text }) => text.length > 1)) {
+    const [{ from }, { to }, [passage]] = [insertions[0], insertions.at(-1), passages];
+    return findPassage(source(), passage, from - passage.length + 1, to + passage.length - 1);
+  }
   return null;
 }
