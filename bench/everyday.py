@@ -49,13 +49,15 @@ _INDEXING_FACTOR: Final = 4
 class _Client:
     """The programs of one user. Each page and poll has to show the latest change."""
 
-    def __init__(self, revision: Revision, servers: Servers) -> None:
+    def __init__(self, revision: Revision, servers: Servers, language: str) -> None:
         self.name = revision.name
         self._servers = servers
         User(f"http://localhost:{servers.web_port}", _NAME).sign_up(history.PASSWORD)
         created = revision.penncloud(servers.cluster, ["user", "app-password", _NAME, "--label=PC"])
         self._sync = SyncClient(servers.web_port, _NAME, created.split()[-1].decode())
         self._browser = Browser(servers.web_port, _NAME)
+        if language:
+            self._browser.headers["Accept-Language"] = language
         # They count down, so that the newest file is on the first page of its folder.
         self._numbers = count(999_999, -1)
         self._newest_mail = self._newest_post = self._newest_file = ""
@@ -167,7 +169,7 @@ def main() -> None:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-bench-"))
             servers = stack.enter_context(start("single", Path(directory), revision))
             print(f"{revision.name}: pid {servers.pids['penncloud']}", flush=True)
-            clients.append(_Client(revision, servers))
+            clients.append(_Client(revision, servers, arguments.language))
         try:
             asyncio.run(_compare(clients, arguments))
         except WrongAnswer as error:
@@ -186,6 +188,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--requests", type=int, default=200, help="in each round (default: %(default)s)")
     add("--rounds", type=int, default=2, help="default: %(default)s")
     add("--settle", type=float, default=3.0, help="seconds for background work (default: 3)")
+    add("--language", default="", metavar="TAG", help="of the browser, such as de-DE")
     add("--python", default=sys.executable, metavar="PATH", help="interpreter of the working tree")
     arguments = parser.parse_args()
     if not set(arguments.only.split(",")) <= set(_LOADS):
