@@ -67,6 +67,27 @@ class TogetherJourney(DocumentJourney):
         self.assertEqual(download.value.path().read_text(), "one\nmine")
         self.wait_for_text("one\n", ann.page, bob.page)
 
+    def test_texts_of_a_forgotten_generation_each_become_a_copy(self):
+        (ann,) = self.open_together("one\n", "cora")
+        key = "document:cora:" + ann.page.locator("[data-document]").get_attribute("data-document")
+        for tab in ("first", "second"):
+            left = {
+                f"{key}:{tab}": '{"generation": "old", "updates": ["AAA="]}',
+                f"text:{key}:{tab}": tab,
+            }
+            ann.page.evaluate("(left) => { Object.assign(localStorage, left); }", left)
+        ann.page.reload()
+        texts = set()
+        for _ in range(2):
+            url = ann.page.get_by_role("link", name="Open the copy").get_attribute("href")
+            texts.add(
+                self.call(ann, "GET", "/api/v1/text?path=/" + url.partition("name=")[2]).json()[
+                    "text"
+                ]
+            )
+            ann.page.get_by_role("button", name="Dismiss").click()
+        self.assertEqual(texts, {"first", "second"})
+
     def test_text_that_a_file_cannot_have_is_kept_out(self):
         (ann,) = self.open_together("😀", "kurt")
         run_in_editor(ann.page, r"view.dispatch({changes: {from: 1, insert: 'a\0'}})")

@@ -3,13 +3,13 @@
 import { trc } from "../i18n.js";
 import { postJson } from "../http.js";
 import { showNotice } from "../notice.js";
-import { keep, kept } from "./outbox.js";
+import { keep, kept, keptKeys } from "./outbox.js";
 import { isGuest, root, storageKey } from "./place.js";
 
 // Most edits are confirmed sooner, and the label would flicker.
 const SAVING_SHOWN_MS = 500;
 const UNREACHABLE_MS = 10_000;
-const REFUSED_KEY = `refused:${storageKey}`;
+const REFUSED_PREFIX = `refused:${storageKey}:`;
 
 const notice = (name) => root.querySelector(`[data-tells="${name}"]`);
 const sentence = (text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/[^.。]$/, (last) => last + trc("the end of a sentence", "."));
@@ -67,37 +67,46 @@ function followStatus(shared) {
   });
 }
 
-/** The text stays in the browser until it is in a copy beside the file, or the user has taken it. */
-async function giveBack({ reason, text }, canCopy) {
+/** Refused texts are shown one at a time. Each stays in the browser until it is in a copy beside the file, or is dismissed. */
+function followRefusals(shared) {
   const element = notice("refused");
-  const forget = () => keep(REFUSED_KEY, null);
-  const [copy, take, discard] = element.querySelectorAll("a, button");
-  keep(REFUSED_KEY, JSON.stringify({ reason, text }));
-  element.querySelector("[data-reason]").textContent = sentence(reason);
-  [element.hidden, copy.hidden, take.hidden] = [false, true, text === null];
-  take.onclick = () => download(text);
-  discard.onclick = () => {
-    forget();
-    element.hidden = true;
-  };
-  if (!isGuest && text !== null && canCopy) {
-    const { folder, name } = root.dataset;
-    // No content has this ETag, so the server makes a copy. If it cannot, the download remains.
-    const saved = await postJson("/file/edit", { folder, name, text, etag: "none", as_utf8: true }, { isRepeatable: true }).catch(() => null);
-    if (saved) {
-      [copy.href, copy.hidden, take.hidden] = [saved.edit, false, true];
-      forget();
-    }
+  const [copy, take, dismiss] = element.querySelectorAll("a, button");
+  const waiting = keptKeys(REFUSED_PREFIX).map((key) => ({ key, ...JSON.parse(kept(key)) }));
+
+  function show() {
+    const { reason = "", text = null, copyUrl = "" } = waiting[0] ?? {};
+    element.querySelector("[data-reason]").textContent = sentence(reason);
+    [element.hidden, copy.href, copy.hidden, take.hidden] = [!waiting.length, copyUrl, !copyUrl, text === null || Boolean(copyUrl)];
   }
+
+  shared.on("refused", async ({ reason, text }) => {
+    const refusal = { key: REFUSED_PREFIX + Math.random(), reason, text };
+    keep(refusal.key, JSON.stringify({ reason, text }));
+    waiting.push(refusal);
+    show();
+    if (!isGuest && text !== null && shared.status?.can_edit) {
+      const { folder, name } = root.dataset;
+      // No content has this ETag, so the server makes a copy. If it cannot, the download remains.
+      const saved = await postJson("/file/edit", { folder, name, text, etag: "none", as_utf8: true }, { isRepeatable: true }).catch(() => null);
+      if (saved) {
+        refusal.copyUrl = saved.edit;
+        keep(refusal.key, null);
+        show();
+      }
+    }
+  });
+  take.addEventListener("click", () => download(waiting[0].text));
+  dismiss.addEventListener("click", () => {
+    keep(waiting.shift().key, null);
+    show();
+  });
+  show();
 }
 
 export function showNotices(shared) {
   followState(shared);
   followStatus(shared);
-  shared.on("refused", (refused) => giveBack(refused, shared.status?.can_edit));
-  if (kept(REFUSED_KEY)) {
-    giveBack(JSON.parse(kept(REFUSED_KEY)), false);
-  }
+  followRefusals(shared);
   // The others would get unconfirmed edits only when this browser opens the document again.
   addEventListener("beforeunload", (event) => shared.hasUnconfirmed && event.preventDefault());
   addEventListener("keydown", (event) => {

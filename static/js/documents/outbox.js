@@ -29,6 +29,14 @@ export function kept(key) {
   }
 }
 
+export function keptKeys(prefix) {
+  try {
+    return Object.keys(localStorage).filter((key) => key.startsWith(prefix));
+  } catch {
+    return [];
+  }
+}
+
 export class Outbox {
   generation = "";
   /** Whether a closed tab would lose nothing. */
@@ -43,16 +51,12 @@ export class Outbox {
 
   /** Return the outboxes that other tabs have stored with this beginning of their keys. */
   static others(prefix) {
-    try {
-      return Object.keys(localStorage).filter((key) => key.startsWith(prefix)).map((key) => new Outbox(key).#read());
-    } catch {
-      return [];
-    }
+    return keptKeys(prefix).map((key) => new Outbox(key).#read());
   }
 
   #read() {
     this.#found = kept(this.key);
-    const { generation, updates } = JSON.parse(this.#found);
+    const { generation, updates } = JSON.parse(this.#found) ?? { updates: [] }; // Its tab may just have emptied it.
     this.generation = generation;
     this.#updates = updates.map(fromBase64);
     return this;

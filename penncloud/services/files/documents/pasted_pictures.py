@@ -63,6 +63,10 @@ class _Pasted(msgspec.Struct, frozen=True):
     size: int
     modified: float
 
+    def matches(self, file: Entry) -> bool:
+        """Another content was not shared with the document's readers."""
+        return file.is_own_file and (file.size, file.modified) == (self.size, self.modified)
+
 
 _PASTED: Final = DOCUMENT_ROWS.columns(
     "picture/DIGEST", json_of(_Pasted), "the file of a pasted picture, by the SHA-256 of its path"
@@ -127,11 +131,11 @@ class PastedPictures:
         for each in dict.fromkeys((pasted.owner, owner)):  # An heir has it with the same id.
             with suppress(NoSuchEntry):
                 _, file = await trees.tree(each).find_id(pasted.file_id)
-                if file.is_own_file:
+                if pasted.matches(file):
                     return file
         with suppress(FilesError):
             file = await find_for_owner(trees, document.address, path)
-            if (file.size, file.modified) == (pasted.size, pasted.modified):
+            if pasted.matches(file):
                 await _note(self._documents.row(document.id), column, _pasted(owner, file))
                 return file
         return None

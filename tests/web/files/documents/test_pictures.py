@@ -84,6 +84,12 @@ class PictureTests(PictureCase):
         self.do(self.home.create_file(file.folder, file.name, PNG))
         self.assertEqual(self.get("eve", path).status, 404)
 
+    def test_new_content_of_a_picture_needs_access_to_its_file(self):
+        path = self.paste().json["path"]
+        file = self.do(self.home.lookup(["Lab", *path.split("/")]))
+        self.do(self.home.create_file(file.folder, file.name, PNG + b"!", overwrite=True))
+        self.assertEqual([self.get(each, path).status for each in ("eve", "bob")], [404, 200])
+
     def test_picture_shows_after_the_document_is_moved(self):
         path = self.paste().json["path"]
         self.do(self.home.move([Item(self.folder.id, "a.md")], ROOT))
