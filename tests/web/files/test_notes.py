@@ -141,6 +141,17 @@ class PageTests(NotesCase):
         again = await self.post(browser, "/file/note", folder=ROOT, name="Plan")
         self.assertEqual(again["reason"], "taken")
 
+    async def test_word_after_a_number_is_no_extension(self):
+        browser = await self.browser("ada")
+        for typed, added in (
+            ("1.会议记录", ".md"),
+            ("Am 3.Mai", ".md"),
+            ("1.TXT", ""),
+            ("1.R", ""),
+        ):
+            made = await self.post(browser, "/file/note", folder=ROOT, name=typed)
+            self.assertIn(f'data-name="{typed}{added}"', (await browser.get(made["edit"])).text)
+
     async def test_editor_opens_for_a_file_that_is_gone(self):
         page = await (await self.browser("ada")).get("/file/edit?folder=root&name=gone.md")
         self.assertIn("This file does not exist", page.text)

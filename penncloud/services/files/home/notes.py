@@ -63,9 +63,10 @@ class Notes:
     async def create(self, folder_id: str, name: str) -> Entry:
         """Create an empty file. A name without an extension gets that of Markdown."""
         name = name.strip()
-        _, dot, extension = name.rpartition(".")
-        # Not the last part of "Meeting 12.3.2026" or "Dr. Hopper".
-        has_extension = dot and extension.isalnum() and not extension.isdigit()
+        stem, dot, last = name.rpartition(".")
+        # Not the last part of "Meeting 12.3.2026", "Dr. Hopper", "3.Mai" or "1.会议".
+        is_word = not last.isascii() or (stem[-1:].isdigit() and last.istitle() and len(last) > 2)
+        has_extension = dot and last.isalnum() and not last.isdigit() and not is_word
         name = name if has_extension or not name else f"{name}.md"
         return await self._home.create_file(folder_id, name, b"")
 
