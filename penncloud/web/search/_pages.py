@@ -49,7 +49,7 @@ class SearchPages(Pages):
         return {
             "query": text,
             "sections": [each for each in sections if each.found.results or each.found.has_more],
-            "notes": notes + [each.found.note for each in sections if each.found.note],
+            "notes": [*notes, *dict.fromkeys(x.found.note for x in sections if x.found.note)],
             "has_failed": bool(notes) or any(each.has_failed for each in sections),
             "highlight": lambda shown: highlight(translate(shown), query),
         }

@@ -44,6 +44,10 @@ class PageTests(SearchCase):
         }.items():
             self.assertIn(text, await self.read(address, PSEUDO))
 
+    async def test_date_that_mail_and_chat_refuse_is_reported_once(self):
+        page = await self.read("/search?q=on:never", PSEUDO)
+        self.assertEqual(page.count("⟦“never” is not a date"), 1)
+
     async def test_emoji_have_local_and_english_names(self):
         for language, name in (("de", "katze"), ("zh-CN", "猫"), ("en", "cat2")):
             groups = json.loads(await self.read("/chat/emoji", language))
