@@ -148,6 +148,7 @@ class PageTests(NotesCase):
             ("Am 3.Mai", ".md"),
             ("1.TXT", ""),
             ("1.R", ""),
+            ("hw1.Rmd", ""),
         ):
             made = await self.post(browser, "/file/note", folder=ROOT, name=typed)
             self.assertIn(f'data-name="{typed}{added}"', (await browser.get(made["edit"])).text)

@@ -65,7 +65,8 @@ class Notes:
         name = name.strip()
         stem, dot, last = name.rpartition(".")
         # Not the last part of "Meeting 12.3.2026", "Dr. Hopper", "3.Mai" or "1.会议".
-        is_word = not last.isascii() or (stem[-1:].isdigit() and last.istitle() and len(last) > 2)
+        follows_number = stem.rpartition(" ")[2].isdigit()
+        is_word = not last.isascii() or (follows_number and last.istitle() and len(last) > 2)
         has_extension = dot and last.isalnum() and not last.isdigit() and not is_word
         name = name if has_extension or not name else f"{name}.md"
         return await self._home.create_file(folder_id, name, b"")
