@@ -11,6 +11,7 @@ from penncloud.platform.i18n.catalogues import PSEUDO, read_catalogue
 from penncloud.platform.i18n.formats import date_text, first_weekday, number_text
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.platform.sizes import size_text
+from penncloud.services.base.notifications import Notification, shortened
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.rendering import create_templates, in_language
 
@@ -48,6 +49,10 @@ class MessageTests(SynchronousTestCase):
         self.assertEqual(stored.message(), "1200 of a and b")
         with speaking(Locale("de", "de")):
             self.assertEqual(translate(stored), "1.200 of a und b")
+
+    def test_notification_keeps_no_break_spaces(self):
+        notification = shortened(Notification("key", "kind", "«\xa0a \n b\xa0»", "", "/"))
+        self.assertEqual(notification.title, "«\xa0a b\xa0»")
 
     def test_neutral_sizes_are_those_of_commands(self):
         for size in (0, 999, 1000, 9949, 9950, 999_499, 999_500, 10**12, 10**17):

@@ -76,7 +76,7 @@ class Listed(_Value, frozen=True):
 
 
 class Wording(_Value, frozen=True):
-    """What a message is made of. Unlike a `Message`, it can be stored."""
+    """The text and values of a message. Unlike a `Message`, it can be stored."""
 
     text: str
     values: dict[str, Value] = {}

@@ -8,6 +8,7 @@ the user may no longer see reaches nobody, even if it was never cleared.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
@@ -46,6 +47,8 @@ MAX_TEXT_CHARS: Final = 200
 # The kind of the notifications about new push devices. They are only listed, or the device would get its own.
 UNALERTED: Final = "device"
 _KEPT_BYTES: Final = 16 * 1024 * 1024
+# French has no-break spaces inside its quotes.
+_SPACES: Final = re.compile(r"[^\S\xa0]+")
 _DIGEST_BYTES: Final = 8
 _MAX_CLEARED: Final = 2 * MAX_NOTIFICATIONS
 # Additions at the same moment can pass the limit before one of them deletes the oldest.
@@ -372,7 +375,7 @@ def _short_wording(text: str) -> Wording | None:
 
 
 def _line(text: str, limit: int) -> str:
-    line = " ".join(str(text).split())
+    line = _SPACES.sub(" ", str(text)).strip()
     return line if len(line) <= limit else line[: limit - 1] + "…"
 
 

@@ -216,7 +216,7 @@ class CalendarView(Generic[_Checked_co]):
 
     @property
     def shown_title(self) -> str:
-        """The `title`, as a message while it is the one that the cloud has given."""
+        """The `title`. A default one is a message, so that pages translate it."""
         given, title = BIRTHDAYS_TITLE if self.has_birthdays else _DEFAULT_TITLE, self.title
         if self.collection.name != DEFAULT and not self.has_birthdays:
             return title

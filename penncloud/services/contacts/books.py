@@ -87,7 +87,7 @@ class AddressBook(Generic[Checked]):
 
     @property
     def shown_title(self) -> str:
-        """The `title`, as a message while it is the one that the cloud has given."""
+        """The `title`. A default one is a message, so that pages translate it."""
         if self.key == PEOPLE_KEY:
             return tr("People at {domain}", domain=self.title.rpartition(" ")[2])
         return tr("Contacts") if (self.key, self.title) == (DEFAULT, "Contacts") else self.title

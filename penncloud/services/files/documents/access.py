@@ -1,4 +1,4 @@
-"""Who may read and edit a document: those who may do so with its file."""
+"""The rights to a document, which follow from the rights to its file."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ _MAX_RESTORES: Final = 20
 
 @frozen
 class History(Generic[Checked]):
-    """It is for the users who can read the file, like its versions. Raises FilesError."""
+    """The history of a document, for users who can read its file. Raises FilesError."""
 
     _documents: Documents
     _document: Document[Checked]

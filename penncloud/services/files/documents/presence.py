@@ -1,4 +1,4 @@
-"""Who has a document open, and where their cursors are.
+"""The people who have a document open, and their cursors.
 
 Within a process, cursors are only in memory. Each process has one cell with its people. It writes their
 moves only while another process has such a cell, too.

@@ -1,4 +1,4 @@
-"""Who has changed what in a document. Enter at `documents.history_reading`.
+"""The changes of a document, with their authors. Enter at `documents.history_reading`.
 
 A save only stores its updates with their authors. They are replayed when somebody looks at a state.
 

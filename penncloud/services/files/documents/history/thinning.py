@@ -1,4 +1,4 @@
-"""Bounds the size of a history. The older its states are, the further apart are those that stay."""
+"""Bounds the size of a history. It keeps fewer old states than new ones."""
 
 from __future__ import annotations
 
