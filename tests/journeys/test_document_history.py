@@ -15,7 +15,7 @@ def open_history(page):
 
 class HistoryTests(DocumentJourney):
     def test_changes_have_authors_and_a_restore_can_be_undone(self):
-        ada, ben = self.open_together(TEXT, "hilda", "hugo")
+        ada, ben = self.open_together(TEXT, "hilda", "hauke")
         pages, changed = (ada.page, ben.page), "Hi" + TEXT.replace("😀", "😁") + "Done"
         run_in_editor(ada.page, "view.dispatch({changes: {from: 8, to: 10, insert: '😁'}})")
         self.type_at(ada.page, "Control+Home", "Hi")
@@ -24,7 +24,7 @@ class HistoryTests(DocumentJourney):
         run_in_editor(ada.page, f"view.dispatch({{selection: {{anchor: {_MIDDLE}}}}})")
         ben.slow_down()
         dialog = open_history(ben.page)
-        expect(dialog.get_by_title("Added by hugo")).to_have_text("Done")
+        expect(dialog.get_by_title("Added by hauke")).to_have_text("Done")
         expect(dialog.get_by_title("Deleted by hilda")).to_have_text("😀")
         expect(dialog.get_by_text("Unchanged text")).to_be_visible()
         self.check_page(ben)
@@ -45,12 +45,12 @@ class HistoryTests(DocumentJourney):
         expect(dialog.get_by_role("button", name="Restored an earlier state")).to_have_count(2)
 
     def test_a_reader_sees_a_change_from_outside_and_cannot_restore(self):
-        ada, ben = self.open_together("old", "hanna", "henry")
+        ada, ben = self.open_together("old", "hedda", "henry")
         self.share(ada, ben.name, can_edit=False)
         self.put(ada, "new")
         self.wait_for_text("new", ben.page)
         expect(ben.page.get_by_text("You can only read this file.")).to_be_visible()
         dialog = open_history(ben.page)
-        expect(dialog.get_by_role("button", name="Changed outside")).to_contain_text("hanna")
+        expect(dialog.get_by_role("button", name="Changed outside")).to_contain_text("hedda")
         expect(dialog.get_by_role("deletion")).to_have_text("old")
         expect(dialog.get_by_role("button", name="Restore")).to_be_hidden()

@@ -13,13 +13,13 @@ from tests.journeys.document_case import (
 
 class TogetherJourney(DocumentJourney):
     def test_two_people_write_and_undo_only_their_own(self):
-        ann, bob = self.open_together("# Plan\r\n\r\none\r\n", "dora", "dirk")
+        ann, bob = self.open_together("# Plan\r\n\r\none\r\n", "dora.d", "dirk.d")
         self.type_at(ann.page, "Control+End", "two 😀")
         self.wait_for_text("# Plan\n\none\ntwo 😀", bob.page)
         self.type_at(bob.page, "Control+End", " three")
         self.wait_for_text("# Plan\n\none\ntwo 😀 three", ann.page)
-        expect(ann.page.get_by_role("button", name="Also here: dirk")).to_be_visible()
-        expect(ann.page.locator('.other-caret[data-name="dirk"]')).to_be_visible()
+        expect(ann.page.get_by_role("button", name="Also here: dirk.d")).to_be_visible()
+        expect(ann.page.locator('.other-caret[data-name="dirk.d"]')).to_be_visible()
         self.check_page(ann)
         for _ in "two 😀":
             ann.page.keyboard.press("Control+z")
@@ -35,7 +35,7 @@ class TogetherJourney(DocumentJourney):
         expect(text_box(bob.page)).not_to_be_editable()
 
     def test_text_of_a_tab_that_was_closed_offline_arrives_once(self):
-        ann, bob = self.open_together("one\ntwo\n", "olga", "omar")
+        ann, bob = self.open_together("one\ntwo\n", "olga.d", "omar.d")
         with self.offline(bob):
             self.type_at(bob.page, "Control+End", "three")
             self.type_at(ann.page, "Control+Home", "zero ")
@@ -47,7 +47,7 @@ class TogetherJourney(DocumentJourney):
         self.wait_for_text("zero one\ntwo\nthree", ann.page, *pages)
 
     def test_offline_typing_cursor_and_undo_outlast_a_renewal(self):
-        ann, bob = self.open_together("one\ntwo\n", "rena", "reto")
+        ann, bob = self.open_together("one\ntwo\n", "rena.d", "reto.d")
         with self.offline(bob):
             self.type_at(bob.page, "Control+End", "3")
             self.renew(ann.page)
@@ -58,18 +58,20 @@ class TogetherJourney(DocumentJourney):
         self.wait_for_text("zero one\ntwo\n4", ann.page, bob.page)
 
     def test_refused_text_is_given_back(self):
-        ann, bob = self.open_together("one\n", "gina", "gert")
+        ann, bob = self.open_together("one\n", "gina.d", "gert.d")
         with self.offline(bob):
             self.type_at(bob.page, "Control+End", "mine")
-            self.share(ann, "gert", can_edit=False)
+            self.share(ann, "gert.d", can_edit=False)
         with bob.page.expect_download() as download:
             bob.page.get_by_role("button", name="Download your text").click()
         self.assertEqual(download.value.path().read_text(), "one\nmine")
         self.wait_for_text("one\n", ann.page, bob.page)
 
     def test_texts_of_a_forgotten_generation_each_become_a_copy(self):
-        (ann,) = self.open_together("one\n", "cora")
-        key = "document:cora:" + ann.page.locator("[data-document]").get_attribute("data-document")
+        (ann,) = self.open_together("one\n", "cora.d")
+        key = "document:cora.d:" + ann.page.locator("[data-document]").get_attribute(
+            "data-document"
+        )
         for tab in ("first", "second"):
             left = {
                 f"{key}:{tab}": '{"generation": "old", "updates": ["AAA="]}',
@@ -89,7 +91,7 @@ class TogetherJourney(DocumentJourney):
         self.assertEqual(texts, {"first", "second"})
 
     def test_text_that_a_file_cannot_have_is_kept_out(self):
-        (ann,) = self.open_together("😀", "kurt")
+        (ann,) = self.open_together("😀", "kurt.d")
         run_in_editor(ann.page, r"view.dispatch({changes: {from: 1, insert: 'a\0'}})")
         self.wait_for_file(ann, "\ufffda\ufffd\ufffd")
         run_in_editor(ann.page, "view.dispatch({changes: {from: 0, insert: 'é'.repeat(5e5)}})")
@@ -97,7 +99,7 @@ class TogetherJourney(DocumentJourney):
         self.assertEqual(len(source(ann.page)), 4)
 
     def test_thousands_of_replacements_at_once(self):
-        (ann,) = self.open_together("a b\n" * 3000, "tess")
+        (ann,) = self.open_together("a b\n" * 3000, "tess.d")
         changes = (
             "Array.from({length: 3000}, (_, i) => ({from: 4 * i, to: 4 * i + 1, insert: 'xy'}))"
         )

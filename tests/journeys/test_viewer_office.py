@@ -25,7 +25,7 @@ class OfficeJourney(Journey):
             "3.odt": open_document("text", "<text:p>Rescued</text:p><<"),
             "4.xlsx": LOCKED,
         }
-        visitor = self.new_user("olga")
+        visitor = self.new_user("officeolga")
         self.enterContext(visitor.ignoring("status of 404"))
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
