@@ -129,6 +129,7 @@ EXECUTED_BY = {
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
     r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
+    r"scripts/translations": "tests.languages.test_catalogues.CatalogueTests",
     r"scripts/generate-docs": "tests.documentation.test_generated.GeneratedPagesTests",
 }
 NOT_EXECUTED = {

@@ -58,7 +58,8 @@ def read_fields(form: Form, old: Fields) -> Fields:
 
 
 def typed_birthday(form: Form) -> tuple[str, str, str]:
-    year, day = (unicodedata.normalize("NFKC", form.text(x, "")).strip() for x in ("year", "day"))
+    typed = form.text("year", ""), form.text("day", "")
+    year, day = (unicodedata.normalize("NFKC", each).strip() for each in typed)
     return year.rstrip("年 "), form.text("month", ""), day.strip(".日号 ").removesuffix("er")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,8 +29,6 @@ from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
-_FIELDS: Final = ("full_name", "time_zone", "language", "region")
-
 
 class ProfilePages(Pages):
     """Without `name`, a route is for the user's own profile."""
@@ -44,7 +41,13 @@ class ProfilePages(Pages):
         """Save the fields that the form has, or none of them."""
         form, picture = request.form_with_file("photo")
         actor, person = request.login.name, await self._person(request, name)
-        typed = replace(person, **{x: form.text(x, getattr(person, x)) for x in _FIELDS})
+        typed = replace(
+            person,
+            full_name=form.text("full_name", person.full_name),
+            time_zone=form.text("time_zone", person.time_zone),
+            language=form.text("language", person.language),
+            region=form.text("region", person.region),
+        )
         try:
             changes = ProfileChange(
                 check_full_name(typed.full_name),
