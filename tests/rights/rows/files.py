@@ -182,7 +182,7 @@ PAGES = [
     does("GET /files/$path/p.png?(thumbnail|picture)=$blob", READ),
     sees("GET /file/(list|activity|zip)?folder=$folder", READ),
     does(f"GET /file/(entry|details)?{FILE}", READ),
-    sees(f"GET /file/(edit|version)?{FILE}&number=$version", READ),
+    sees(f"GET /file/(edit|version)?{FILE}&number=$version&plain=1", READ),
     sees("GET /file/search?q=$word", READ),
     sees(f"POST /file/zip {ITEM}", READ),
     does(f"POST /file/selection {ITEM}&do=copy", READ),

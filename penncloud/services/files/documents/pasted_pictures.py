@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, Column, ReadOnlyRow, Row, json_of
@@ -151,7 +152,7 @@ async def copy_pictures(source: ReadOnlyRow, target: Row) -> None:
 async def _read_signature(content: AsyncIterator[bytes]) -> tuple[bytes, str]:
     """Return the beginning of a picture, and the extension for its type."""
     start = b""
-    while len(start) < _SIGNATURE_BYTES and (piece := await anext(content, b"")):
+    while len(start) < _SIGNATURE_BYTES and (piece := await next_or_none(content)):
         start += piece
     match = _SIGNATURES.match(start)
     if match is None or match.lastgroup is None:
