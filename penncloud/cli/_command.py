@@ -16,6 +16,7 @@ from twisted.internet.task import deferLater, react
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_text import plain_text
 from penncloud.platform.process import real_environment, use_monotonic_clock
 from penncloud.platform.tls import Credentials
 
@@ -63,7 +64,9 @@ def add_json_option(parser: argparse.ArgumentParser) -> None:
 
 def format_json(**document: object) -> str:
     """Return the output of `--json`: an object, so that later releases can add keys."""
-    return msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
+    return msgspec.json.format(
+        msgspec.json.encode(document, enc_hook=plain_text), indent=2
+    ).decode()
 
 
 def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str:

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.plain_text import plain_text
 from penncloud.rpc.errors import MessageTooLarge
 
 MAX_FRAME_BYTES: Final = 8 * 1024 * 1024
@@ -22,7 +23,7 @@ MAX_FRAME_BYTES: Final = 8 * 1024 * 1024
 MAX_GREETING_BYTES: Final = 1024
 
 _LENGTH: Final = struct.Struct(">I")
-_ENCODER: Final = msgspec.msgpack.Encoder()
+_ENCODER: Final = msgspec.msgpack.Encoder(enc_hook=plain_text)
 
 
 class _Envelope(msgspec.Struct, array_like=True, frozen=True):

@@ -68,8 +68,10 @@ def _profile(arguments: argparse.Namespace) -> int:
             print(f"full name: {person.full_name or 'none'}")
             print(f"time zone: {person.time_zone or 'that of the browser'}")
             print(f"photo: {'yes' if person.photo else 'none'}")
-            print(f"language: {person.language or 'that of the browser'}")
-            print(f"region: {person.region or 'automatic'}")
+            if person.language:
+                print(f"language: {person.language}")
+            if person.region:
+                print(f"region: {person.region}")
         return DONE
 
     return with_cloud(arguments, run)

@@ -122,7 +122,7 @@ Value: TypeAlias = str | Number | Size | Moment | Listed | Wording
 class Message(str):
     """An English text with its wording. Operations of strings return only the English text.
 
-    msgspec refuses it: store `str(message)`, `translate(message)` or its wording.
+    Cells and calls get only that text, too. Elsewhere msgspec refuses it.
     """
 
     wording: Wording

@@ -47,7 +47,7 @@ class ProfileTests(CommandCase):
         shown = self.run_command("user", "profile", "ada")
         self.assertEqual(
             shown,
-            "full name: Ada King\ntime zone: Europe/London\nphoto: none\nlanguage: de\nregion: automatic\n",
+            "full name: Ada King\ntime zone: Europe/London\nphoto: none\nlanguage: de\n",
         )
         self.assertEqual(
             json.loads(

@@ -11,6 +11,8 @@ from typing import Final, Generic, Literal, TypeVar
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.plain_text import plain_text
+
 _T = TypeVar("_T")
 
 
@@ -25,7 +27,7 @@ class Codec(Generic[_T]):
 
 def json_of(kind: type[_T], *, stored: Callable[[_T], _T] | None = None) -> Codec[_T]:
     """Return the codec for a type as JSON. `stored` clears the fields that are not to be written."""
-    encode = msgspec.json.encode
+    encode = msgspec.json.Encoder(enc_hook=plain_text).encode
     return Codec(
         f"`{_name(kind)}` as JSON",
         encode if stored is None else lambda value: encode(stored(value)),
@@ -34,8 +36,9 @@ def json_of(kind: type[_T], *, stored: Callable[[_T], _T] | None = None) -> Code
 
 
 def msgpack_of(kind: type[_T]) -> Codec[_T]:
+    encoder = msgspec.msgpack.Encoder(enc_hook=plain_text)
     decoder = msgspec.msgpack.Decoder(kind)
-    return Codec(f"`{_name(kind)}` as MessagePack", msgspec.msgpack.encode, decoder.decode)
+    return Codec(f"`{_name(kind)}` as MessagePack", encoder.encode, decoder.decode)
 
 
 def digits(count: int) -> Codec[int]:
