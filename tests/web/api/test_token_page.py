@@ -45,5 +45,5 @@ class TokenPageTests(ApiCase):
         page = (await browser.get(PAGE)).text
         manual = (Path(__file__).parents[3] / "docs/reference/api.md").read_text()
         scopes = list(self.cloud.api_tokens.scopes)
-        self.assertEqual(re.findall(r">(\w+)</\w+> <small>\w", page), scopes)
+        self.assertEqual(re.findall(r">(\w+)</span> <small>\w", page), scopes)
         self.assertEqual(re.findall(r"(?m)^\| `(\w+)` \|.*\| (?:yes|no) \|$", manual), scopes)
