@@ -38,7 +38,7 @@ PRESENT: Final = DOCUMENT_ROWS.columns(
 
 
 class Presence:
-    """The people of a document, as one process knows them."""
+    """One process's list of the people who have a document open."""
 
     def __init__(self, environment: Environment, row: Row) -> None:
         self.people: dict[str, Person] = {}

@@ -175,7 +175,7 @@ class Room:
         return loaded, [each for each in allowed if each in early], file.etag
 
     async def _rest_after(self, cpu_s: float) -> None:
-        """Leave most of the time to other clients after updates that were slow to apply."""
+        """Pause the room after slow updates, so that the process can serve other clients."""
         if cpu_s > _SLOW_S:
             await self._wait(self._clock.seconds() + _REST_FACTOR * cpu_s, is_pause=True)
 

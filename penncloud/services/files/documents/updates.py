@@ -220,7 +220,7 @@ def inserting_client(update: bytes) -> int | None:
 
 
 def insertion_steps(update: bytes) -> Iterator[bytes]:
-    """Yield updates with a few insertions each of one that `check` has passed. The last few are left out."""
+    """Split the insertions of a checked update into small updates. Yield all but the last."""
     reader = _Reader(update)
     if not reader.number():
         return

@@ -1,4 +1,4 @@
-"""What happens to the documents of an owner in a cleanup, a deletion, an inheritance and a restore.
+"""Cleans up, deletes, hands over and restores the documents of an owner.
 
 Deleting a file reads no mark, and version 0.4 knows none. So the cleanup looks for marks without a file.
 """
@@ -49,7 +49,7 @@ class OwnedDocuments:
         return due
 
     async def delete_all(self) -> None:
-        """Delete the documents of a closed tree, except those that others have got."""
+        """Delete the documents of a closed tree, unless they have a new owner."""
         await self._end_moves()
         async for mark in self._row.scan(MARKS):
             await self._delete(mark)

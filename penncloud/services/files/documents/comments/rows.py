@@ -35,7 +35,7 @@ class BadComment(FilesError):
 
 
 class Passage(msgspec.Struct, frozen=True):
-    """What editors search for when an anchor is lost, see static/js/documents/comment-passages.js."""
+    """The text with which editors find a lost anchor, see static/js/documents/comment-passages.js."""
 
     quote: Annotated[str, Meta(min_length=1, max_length=1000)]
     length: _Number
