@@ -8,7 +8,8 @@ One client uses `penncloud up --single` with its default settings. The user has 
 messages and a folder with 160 files. The time is that of the server and all its child processes, until three
 seconds after the last request. With changing data, it includes a change before every fifth page or poll.
 The words of new files are indexed later than that, so these requests are also shown after twelve seconds.
-The two servers take turns. Every answer is checked; the exit code is 1 if one is wrong.
+The two servers take turns of five requests, so that other load on the machine affects both alike.
+Every answer is checked; the exit code is 1 if one is wrong.
 """
 
 from __future__ import annotations
@@ -233,20 +234,22 @@ async def _measure_ms(
 ) -> tuple[list[float], list[float]]:
     """Return the processor time of one request on each server: after `--settle`, and after any indexing."""
     times_ms, later_ms = dict.fromkeys(clients, 0.0), dict.fromkeys(clients, 0.0)
-    turn, requests = asyncio.Lock(), arguments.rounds * arguments.requests
+    requests = arguments.rounds * arguments.requests
 
-    async def measure(client: _Client) -> None:
-        async with turn:
-            before_s = client.server_cpu_s()
-            await load.send(client, arguments.requests)
+    def add_used(totals_ms: dict[_Client, float], before_s: dict[_Client, float]) -> None:
+        for client in clients:
+            totals_ms[client] += 1000 * (client.server_cpu_s() - before_s[client]) / requests
+
+    for _ in range(arguments.rounds):
+        before_s = {client: client.server_cpu_s() for client in clients}
+        for left in range(arguments.requests, 0, -_CHANGE_EVERY):
+            for client in clients:
+                await load.send(client, min(left, _CHANGE_EVERY))
         await asyncio.sleep(arguments.settle)
-        times_ms[client] += 1000 * (client.server_cpu_s() - before_s) / requests
+        add_used(times_ms, before_s)
         if load.adds_files:
             await asyncio.sleep((_INDEXING_FACTOR - 1) * arguments.settle)
-        later_ms[client] += 1000 * (client.server_cpu_s() - before_s) / requests
-
-    for number in range(arguments.rounds):
-        await asyncio.gather(*map(measure, reversed(clients) if number % 2 else clients))
+        add_used(later_ms, before_s)
     return list(times_ms.values()), list(later_ms.values())
 
 
