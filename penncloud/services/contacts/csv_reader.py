@@ -26,9 +26,9 @@ _GOOGLE_GROUPS: Final = frozenset({"Labels", "Group Membership"})
 _DEFAULT: Final = re.compile(
     r"(?i)normale?|false|falsch|faux|falso|aus|unspecified|keine angabe|non spécifié|sin especificar|smtp|ex"
 )
-_MAIL: Final = re.compile(r"[^\s@<>,;:\"']++@[^\s@<>,;\"']++")
+MAIL: Final = re.compile(r"[^\s@<>,;:\"']++@[^\s@<>,;\"']++")
 _DAMAGED_PHONES: Final[dict[re.Pattern[str], Callable[[str], str]]] = {
-    _MAIL: lambda name: tr(
+    MAIL: lambda name: tr(
         "{column} has a mail address; the values of the row may be shifted", column=name
     ),
     re.compile(r"[1-9][0-9]{7,14}"): lambda name: tr(
@@ -138,7 +138,7 @@ def _values(
         if not (cell := written) or (named and named.field == IGNORED):
             continue
         column, name = named, table.column_name(index)
-        if not column and _MAIL.fullmatch(cell):
+        if not column and MAIL.fullmatch(cell):
             column = CsvColumn("emails", "value", str(index))
             notes.add(
                 record.line,
@@ -147,9 +147,7 @@ def _values(
         if column and (column.field, column.part) == ("emails", "value"):
             if cell.lower().startswith("/o="):
                 # For a user of Exchange, Outlook has the address two columns on, as "Name (address)".
-                shown = _MAIL.findall(
-                    "".join(cells[index + 2 : index + 3])[:1000].replace("(", " ")
-                )
+                shown = MAIL.findall("".join(cells[index + 2 : index + 3])[:1000].replace("(", " "))
                 cell = shown[-1].rstrip(")") if shown else cell
             if "@" not in cell:
                 notes.add(
@@ -168,17 +166,17 @@ def _values(
             notes.add(0, tr("the column {column} was put into the notes", column=name))
             remarks.append(f"{heading}: {cell}" if heading else cell)
     for (field, _), slot in slots.items():
-        values[field] = (*values.get(field, ()), *_items(field, slot))
+        values[field] = (*values.get(field, ()), *items_of(field, slot))
     if text := values.pop("groups", ""):
         is_google = ":::" in text or text.startswith("* ") or _GOOGLE_GROUPS.intersection(headings)
         separator = ":::" if is_google else ";" if ";" in text else ","
         if separator != "," and "," in text:
             notes.add(record.line, tr("a comma was read as part of the name of a group"))
-        values["groups"] = _groups(text.split(separator)[:_MAX_VALUES])
+        values["groups"] = groups_of(text.split(separator)[:_MAX_VALUES])
     return values, remarks
 
 
-def _groups(names: list[str]) -> tuple[str, ...]:
+def groups_of(names: list[str]) -> tuple[str, ...]:
     # Google's own groups begin with a star.
     return tuple(
         {"* starred": "Starred"}.get(x, x.removeprefix("* "))
@@ -187,14 +185,14 @@ def _groups(names: list[str]) -> tuple[str, ...]:
     )
 
 
-def _items(field: str, slot: dict[str, str]) -> Iterator[Labelled | PostalAddress]:
+def items_of(field: str, slot: dict[str, str]) -> Iterator[Labelled | PostalAddress]:
     label = slot.pop("label").removeprefix("* ")
     label = label.lower() if label.lower() in LABELS else "" if label in ("*", "SMTP") else label
     if field != "addresses":
         text = slot.get("value", "")
         values = re.split(":::|[;,]" if field == "emails" and "<" not in text else ":::", text)
         for value in filter(None, map(str.strip, values[:_MAX_VALUES])):
-            found = _MAIL.findall(value[:1000]) if field == "emails" and "<" in value else ()
+            found = MAIL.findall(value[:1000]) if field == "emails" and "<" in value else ()
             yield from (Labelled(each, label) for each in found or [value])
         return
     formatted = slot.pop("formatted", "") or slot.get("value", "")

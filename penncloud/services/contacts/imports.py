@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
@@ -22,9 +23,10 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.collections.collections import BadObject, Put, batches, check_put, etag_of
+from penncloud.services.contacts import legacy
 from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.csv_reader import NoHeadings, read_table
-from penncloud.services.contacts.fields import fields_of, with_fields
+from penncloud.services.contacts.fields import Fields, fields_of, with_fields
 from penncloud.services.contacts.index import put_of
 from penncloud.services.contacts.large_cards import is_large, read_fitting
 from penncloud.services.contacts.regional import with_east_asian_order
@@ -74,9 +76,10 @@ async def import_contacts(
     environment, report = book.environment, ImportReport()
     year = datetime.fromtimestamp(environment.now(), UTC).year
     large = await _large_cards(book, data)
+    earlier = await _imported_earlier(book, data, year)
 
     async def puts() -> AsyncIterator[Put]:
-        async for put in paced(environment, read_file(data, report, year, large)):
+        async for put in paced(environment, read_file(data, report, year, large, earlier)):
             if put is not None:
                 yield put
                 on_progress(report.added + report.known)
@@ -103,6 +106,29 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
                     tr("its photo cannot be reduced at the moment; import it again")
                 )
     return found
+
+
+async def _imported_earlier(book: AddressBook[Read], data: bytes, year: int) -> dict[int, str]:
+    """Return the UIDs of the contacts that release 0.4 has made of a table, by their lines."""
+    if not book.collection.count or len(data) > MAX_TABLE_BYTES or _has_cards(_with_codec(data)[0]):
+        return {}
+    rows = [each async for each in paced(book.environment, _earlier_uids(data, year)) if each[1]]
+    found: dict[int, str] = {}
+    for start in range(0, len(rows), _CHUNK_CARDS):
+        chunk = rows[start : start + _CHUNK_CARDS]
+        known = await book.stored().names_of([uid for _, uid in chunk])
+        found |= {line: uid for line, uid in chunk if uid in known}
+    return found
+
+
+def _earlier_uids(data: bytes, year: int) -> Iterator[tuple[int, str]]:
+    """Yield the line and UID of each row, and no UID after other steps of the work."""
+    for line, fields in legacy.read_table(data, year):
+        uid = ""
+        if fields is not None:
+            with suppress(BadObject):
+                uid = _completed(_card_of(fields), {}).text("UID")
+        yield line, uid
 
 
 async def add_missing(
@@ -141,11 +167,15 @@ async def add_missing(
 
 
 def read_file(
-    data: bytes, report: ImportReport, year: int, large: _LargeCards | None = None
+    data: bytes,
+    report: ImportReport,
+    year: int,
+    large: _LargeCards | None = None,
+    earlier: Mapping[int, str] | None = None,
 ) -> Iterator[Put | None]:
     """Yield each card in a file, and None after other steps of the work. `year` is the present one.
 
-    Raises BadImport.
+    `earlier` has the UIDs that some lines have got before. Raises BadImport.
     """
     if len(data) > MAX_IMPORT_BYTES:
         raise BadImport(
@@ -158,6 +188,8 @@ def read_file(
             yield None
             continue
         card = _completed(read, seen)
+        if earlier and line in earlier:
+            card = card.replacing("UID", Line("UID", earlier[line]))
         if not own or not read.text("FN"):
             card = with_east_asian_order(card)  # It has its UID, so all readers get the same.
         if read.text("UID") not in ("", card.text("UID")):
@@ -193,15 +225,18 @@ def _cards(
 ) -> Iterable[tuple[int, Card | None, bytes]]:
     """Return the line number of each card, the card unless it cannot be read, and its bytes."""
     text, codec = _with_codec(data)
-    if re.search(
-        rb"(?im)^(\xef\xbb\xbf)?[ \t]*+BEGIN: ?VCARD", text[:100_000].replace(b"\r", b"\n")
-    ):
+    if _has_cards(text):
         return _vcards(text, codec, report, notes, large)
     if len(data) > MAX_TABLE_BYTES:
         raise BadImport(
             tr("a CSV file can have up to {limit} MB; divide it", limit=MAX_TABLE_BYTES // 10**6)
         )
     return _rows(data, report, notes, year)
+
+
+def _has_cards(text: bytes) -> bool:
+    start = text[:100_000].replace(b"\r", b"\n")
+    return bool(re.search(rb"(?im)^(\xef\xbb\xbf)?[ \t]*+BEGIN: ?VCARD", start))
 
 
 def _with_codec(data: bytes) -> tuple[bytes, str]:
@@ -257,7 +292,7 @@ def _rows(
             card = None
             if fields is not None:
                 try:
-                    card = read_card(with_fields(Card("3.0", []), fields).encode())
+                    card = _card_of(fields)
                 except BadObject as error:
                     _fail(report, line, fields.label, error)
             yield line, card, b""
@@ -265,6 +300,10 @@ def _rows(
         raise BadImport(
             tr("{error}; choose a vCard file (.vcf) or a CSV file of contacts", error=error)
         ) from error
+
+
+def _card_of(fields: Fields) -> Card:
+    return read_card(with_fields(Card("3.0", []), fields).encode())
 
 
 def _fail(report: ImportReport, line: int, label: str, error: BadObject) -> None:

@@ -1,0 +1,139 @@
+"""Reads a CSV file as release 0.4 does, with its mistakes. No I/O.
+
+The UID of an imported row follows from how it was read. So an import needs this reading to recognize the
+contacts that 0.4 has made of the same file. Nothing of it is stored.
+"""
+
+from __future__ import annotations
+
+import calendar
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import islice, zip_longest
+from typing import Any, Final
+
+from penncloud.services.contacts.csv_columns import IGNORED, CsvColumn, columns_of
+from penncloud.services.contacts.csv_dates import NO_DATE
+from penncloud.services.contacts.csv_reader import MAIL, groups_of, items_of
+from penncloud.services.contacts.dates import iso_date, make_date
+from penncloud.services.contacts.fields import Fields
+from penncloud.services.formats.charsets import browser_charset, decode_unlabelled
+from penncloud.services.formats.csv_tables import read_rows, unguarded
+from penncloud.services.identity.profiles import words_of
+
+_MAX_COLUMNS: Final = 500
+_MAX_VALUES: Final = 100
+_MAX_TITLE_ROWS: Final = 5
+_NAMING: Final = frozenset({"full_name", "first_name", "last_name", "emails", "organization"})
+_DATE: Final = re.compile(
+    r"([0-9]{1,2})([./-]) ?([0-9]{1,2})[./-] ?([0-9]{4}|[0-9]{2})?(?: [0-9:]+)?"
+)
+_YEAR_FIRST: Final = re.compile(r"([0-9]{4})[./-]([0-9]{1,2})[./-]([0-9]{1,2})")
+_NAMED_MONTH: Final = re.compile(
+    r"(?:([0-9]{1,2})[. -]+([A-Za-z]{3,9})\.?|([A-Za-z]{3,9})[. ]+([0-9]{1,2}))(?:[, -]+([0-9]{4}))?"
+)
+_MONTHS: Final = [each.lower() for each in calendar.month_name[1:]]
+_LATER_HEADINGS: Final = re.compile(
+    "fullname|displayname|contact name|givenname|forename|first|last|apellido|familienname"
+    "|birth ?date|dob|geburtsdatum|fecha de nacimiento|group|gruppen?|groupes|grupos"
+)
+
+
+def read_table(data: bytes, year: int) -> Iterator[tuple[int, Fields | None]]:
+    """Like `csv_reader.read_table`. Yields nothing for a file without headings."""
+    is_from_mac = (
+        b"\r" in data and b"\n" not in data and not browser_charset(data).startswith("utf-")
+    )
+    text = data.decode("mac_roman") if is_from_mac else decode_unlabelled(data)
+    rows = read_rows(text)
+    for first in islice(rows, _MAX_TITLE_ROWS):
+        headings = [each.strip() for each in first.cells[:_MAX_COLUMNS]]
+        columns = _columns(headings)
+        if any(x and x.field in _NAMING for x in columns) and "@" not in "".join(headings):
+            break
+    else:
+        return
+    born = next((i for i, x in enumerate(columns) if x and x.field == "birthday"), None)
+    orders = set[bool]()
+    for row in read_rows(text) if born is not None else ():
+        found = _DATE.fullmatch("".join(row.cells[born:][:1]).strip())
+        if found and (found[2] == "." or max(int(found[1]), int(found[3])) > 12):
+            orders.add(int(found[3]) <= 12)
+        yield row.line, None
+    is_english = born is not None and headings[born].lower() == "birthday"
+    is_day_first = next(iter(orders)) if len(orders) == 1 else not is_english
+    for row in rows:
+        cells = [unguarded(each).strip() for each in row.cells[:_MAX_COLUMNS]]
+        values, notes = _values(headings, columns, cells)
+        typed = values.pop("birthday", "")
+        parts = [values.pop(f"birth_{each}", "") for each in ("year", "month", "day")]
+        if any(parts):
+            typed = f"{parts[0] or '0000'}-{parts[1]}-{parts[2]}"
+        birthday = _date(typed, year, is_day_first=is_day_first)
+        if typed and not birthday and not NO_DATE.fullmatch(typed):
+            notes.append(f"Birthday: {typed}")
+        values["note"] = "\n".join(filter(None, [values.get("note"), *notes]))
+        fields = Fields(birthday=birthday, **values)
+        yield row.line, None if fields == Fields() else fields
+
+
+def _columns(headings: list[str]) -> list[CsvColumn | None]:
+    # Without its brackets, a remark such as "[Required]" is a part of the heading.
+    plain = [" ".join(words_of(each[:200])) for each in headings]
+    columns = columns_of(["" if _LATER_HEADINGS.fullmatch(each) else each for each in plain])
+    return [
+        CsvColumn("full_name")
+        if heading == "name" and column == CsvColumn("first_name")
+        else column
+        for heading, column in zip(plain, columns, strict=True)
+    ]
+
+
+def _values(
+    headings: list[str], columns: list[CsvColumn | None], cells: list[str]
+) -> tuple[dict[str, Any], list[str]]:
+    """Return the arguments for `Fields`, and the lines for the note."""
+    values: dict[str, Any] = {}
+    slots: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
+    notes = []
+    for index, (heading, named, written) in enumerate(zip_longest(headings, columns, cells)):
+        if not (cell := written) or (named and named.field == IGNORED):
+            continue
+        column = named or (
+            CsvColumn("emails", "value", str(index)) if MAIL.fullmatch(cell) else None
+        )
+        if column and column.field == "emails" and cell.lower().startswith("/o="):
+            shown = MAIL.findall("".join(cells[index + 2 : index + 3])[:1000].replace("(", " "))
+            cell = shown[-1].rstrip(")") if shown else cell
+        if column and column.part:
+            slot = slots[column.field, column.slot]
+            slot.setdefault("label", column.label)
+            slot[column.part] = "\n".join(filter(None, (slot.get(column.part), cell)))
+        elif column and column.field not in values:
+            values[column.field] = cell
+        elif not NO_DATE.fullmatch(cell):
+            notes.append(f"{heading}: {cell}" if heading else cell)
+    for (field, _), slot in slots.items():
+        values[field] = (*values.get(field, ()), *items_of(field, slot))
+    if text := values.pop("groups", ""):
+        is_google = ":::" in text or text.startswith("* ") or "Labels" in headings
+        values["groups"] = groups_of(text.split(":::" if is_google else ";")[:_MAX_VALUES])
+    return values, notes
+
+
+def _date(text: str, present_year: int, *, is_day_first: bool) -> str:
+    if found := _YEAR_FIRST.fullmatch(text):
+        return make_date(int(found[1]), int(found[2]), int(found[3]))
+    if found := _NAMED_MONTH.fullmatch(text):
+        name = (found[2] or found[3]).lower()
+        month = next((i for i, each in enumerate(_MONTHS, 1) if each.startswith(name)), 0)
+        return make_date(int(found[5] or 0), month, int(found[1] or found[4]))
+    if not (found := _DATE.fullmatch(text)):
+        return iso_date(text)
+    day, month, year = int(found[1]), int(found[3]), int(found[4] or 0)
+    if len(found[4] or "") == 2:
+        year = present_year - (present_year - year) % 100
+    if month > 12 or (not is_day_first and day <= 12):
+        day, month = month, day
+    return make_date(year, month, day)
