@@ -23,15 +23,15 @@ def period(text, accepted):
 class RegionalDateTests(SynchronousTestCase):
     def test_forms_of_one_day(self):
         for accepted, texts in {
-            "": ["3.4.2026", "3 April 2026"],
-            "en-US": ["04/03/2026", "4/3/26", "April 3rd, 2026"],
+            "": ["3 April 2026"],
+            "en-US": ["04/03/2026", "4/3/26", "3.4.26", "April 3rd, 2026"],
             "en-GB": ["03/04/2026"],
-            "de": ["3.4.2026", "03.04.26", "gestern", "26年04月03日"],
+            "de": ["03.04.26", "gestern", "26年04月03日"],
             "fr": ["03/04/2026", "3 avr. 2026", "Hier"],
             "es": ["3 de abril de 2026", "03-04-2026", "ayer"],
             "zh-CN": ["２０２６年４月３日", "2026年四月3号", "26/04/03", "2026。4。3", "昨天"],
         }.items():
-            for text in (*texts, "2026-04-03"):
+            for text in (*texts, "2026-04-03", "3.4.2026"):
                 self.assertEqual(period(text, accepted), (APRIL_3, APRIL_4), (accepted, text))
 
     def test_local_words(self):
@@ -50,7 +50,7 @@ class RegionalDateTests(SynchronousTestCase):
             ("", "03/04/2026"),
             ("en", "03/04/2026"),
             ("zh-CN", "03/04/2026"),
-            ("en-US", "3.4.2026"),
+            ("zh-CN", "26.04.03"),
             ("de", "26-04-03"),
             ("fr", "3 jui 2026"),
             ("zh-CN", "4月3日"),

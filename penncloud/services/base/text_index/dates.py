@@ -127,7 +127,8 @@ def _order_meant(text: str, parts: list[str], locale: Locale) -> str:
     if parts[1].isalpha():
         return "dmy"
     if "." in text:
-        return "dmy" if usual in ("", "dmy") else ""
+        # Where the year comes first, "26.04.03" can begin with it.
+        return "" if usual == "ymd" and len(parts[2]) == 2 else "dmy"
     # "26-04-03" can be ISO 8601 without the century.
     return "" if "-" in text and len(parts[2]) == 2 else usual
 
