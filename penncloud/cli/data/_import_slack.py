@@ -118,8 +118,8 @@ class _Output(ImportProgress):
             self.print(f"Imported messages: {report.counts.added:,}")
 
     def _list(self, title: str, people: list[str]) -> None:
-        """Print the first people. A dry run prints all, because it serves to check the matches."""
-        listed = people if self._is_dry else people[:_MAX_LISTED_PEOPLE]
+        """Print the first people. A dry run and a script get all, with which they check the matches."""
+        listed = people if self._is_dry or not self._is_terminal else people[:_MAX_LISTED_PEOPLE]
         for person in listed:
             self.print(f"{title}: {person}")
         if others := len(people) - len(listed):

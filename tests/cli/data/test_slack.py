@@ -14,8 +14,10 @@ from tests.services.chat.test_slack_import import SlackCase, post, room, write_z
 
 
 class CommandTests(SlackCase):
-    def command(self, *words):
-        with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(out):
+    def command(self, *words, is_terminal=False):
+        out = io.StringIO()
+        out.isatty = lambda: is_terminal
+        with contextlib.redirect_stdout(out), contextlib.redirect_stderr(out):
             code = run(list(map(str, words)), MemoryConnector(self.cloud, directory=self.directory))
         return code, out.getvalue().splitlines()
 
@@ -39,16 +41,19 @@ class CommandTests(SlackCase):
         _, lines = self.command("import", "slack", export, "--mapping", mapping)
         self.assertIn(": 0 imported, 1 updated", lines[0])
 
-    def test_only_a_dry_run_lists_everybody(self):
+    def test_only_an_import_on_a_terminal_shortens_the_lists_of_people(self):
         files = self.files({"lab": [post(1, "a", "U299", files=[{"id": "F1", "name": "a.txt"}])]})
         files["users.json"] += [{"id": f"U{n}", "name": f"p{n}"} for n in range(300)]
         export = write_zip(self.mktemp(), files | {"__uploads/F1/a.txt": b"abc"})
-        _, lines = self.command("import", "slack", export, "--dry-run")
+        _, lines = self.command("import", "slack", export, "--dry-run", is_terminal=True)
         self.assertEqual(sum(each.startswith("No account") for each in lines), 301)
-        code, lines = self.command("import", "slack", export)
-        self.assertEqual((code, len(lines), lines[3]), (0, 17, "No account: p299 (U299)"))
+        code, lines = self.command("import", "slack", export, is_terminal=True)
+        listed = [each for each in lines if each.startswith("No account")]
+        self.assertEqual((code, len(listed), listed[0]), (0, 10, "No account: p299 (U299)"))
         self.assertIn("… and 291 more; --dry-run lists all 301.", lines)
         self.assertIn("Imported files: 1 (3 ", lines[-2])
+        _, lines = self.command("import", "slack", export)
+        self.assertEqual(sum(each.startswith("No account") for each in lines), 301)
 
     def test_a_damaged_day_is_a_failure(self):
         export = write_zip(self.mktemp(), self.files({"lab": b"[{"}))
