@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import copy
 import os
 from pathlib import Path
 from typing import Any, Final
@@ -34,6 +35,14 @@ _WITH_WITHIN: Final = {
     ("node", "add"): "wait_timeout",
     ("node", "drain"): "wait_timeout",
 }
+# Abbreviations that later options have made ambiguous.
+_ABBREVIATIONS: Final = {
+    ("setup", ""): {"--a": "--admin", "--ad": "--admin", "--d": "--data"},
+    ("restore", ""): {"--d": "--data", "--h": "--help", "--n": "--name", "--s": "--stop-frontends"},
+    ("node", "add"): {"--w": "--wait-timeout"},
+    ("node", "drain"): {"--w": "--wait-timeout"},
+    ("install", ""): {"--d": "--dry-run"},
+}
 # Commands that are now scripts, and their options that take a value.
 _SCRIPTS: Final = {
     "simulate": ("seeds", "from", "scenario", "jobs", "minutes", "break", "faults", "until"),
@@ -63,6 +72,9 @@ def add_to(commands: Any) -> None:
                 default=argparse.SUPPRESS,
                 help=argparse.SUPPRESS,
             )
+    for (name, action), meanings in _ABBREVIATIONS.items():
+        for short, option in meanings.items() if name in commands.choices else ():
+            _add_alias(_find(commands, name, action), short, option)
     for name, options in _SCRIPTS.items():
         parser = commands.add_parser(name, description=f"Run scripts/{name} of a checkout.")
         for option in options:
@@ -89,6 +101,12 @@ def _find(commands: Any, name: str, action: str) -> Any:
     # argparse has no public way to the subcommands of a parser.
     (actions,) = (one for one in parser._actions if isinstance(one, argparse._SubParsersAction))
     return actions.choices[action]
+
+
+def _add_alias(parser: Any, name: str, option: str) -> None:
+    alias = copy.copy(parser._option_string_actions[option])
+    alias.option_strings, alias.help, alias.default = [name], argparse.SUPPRESS, argparse.SUPPRESS
+    parser._add_action(alias)
 
 
 class _StoreUnlessSet(argparse.Action):

@@ -35,6 +35,18 @@ class OptionTests(WarningCase):
                 self.assertEqual(getattr(parsed, new.replace("-", "_")), expected)
         self.assertEqual(self.parse("node add --within 5").timeout, 15)
 
+    def test_abbreviations_keep_their_meaning_beside_later_options(self):
+        for line, expected in {
+            "setup a.test --d x --a ada": {"data": "x", "admin": "ada"},
+            "setup a.test --ad=ada": {"admin": "ada"},
+            "restore --d x b --n one --s": {"data": "x", "name": "one", "stop_frontends": True},
+            "node add --w 5": {"wait_timeout": 5},
+            "node drain a --w 5": {"wait_timeout": 5},
+            "install --config c --d": {"dry_run": True},
+        }.items():
+            parsed = vars(self.parse(line))
+            self.assertEqual({key: parsed[key] for key in expected}, expected)
+
     def test_a_secret_file_needs_tls(self):
         command = ["status", "--coordinators=127.0.0.1:1", "--secret-file=secret"]
         self.assertEqual(_main.run(command), 2)
