@@ -59,5 +59,3 @@ def _ask_for(
             return [parse_address(f"postmaster@{each}").domain for each in typed or found]
         except BadAddress:
             report("Write domains such as example.org.")
-        except EOFError:
-            return list(found)

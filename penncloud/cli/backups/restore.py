@@ -33,6 +33,7 @@ from penncloud.cli.backups._restore_wait import wait_until_serving
 from penncloud.cli.backups._source import open_confirmations
 from penncloud.cli.backups._target import add_target_options, open_repository, plan_target
 from penncloud.cli.running import _configuration
+from penncloud.cli.running._questions import optional_input
 from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.saved_setup import SavedSetup
@@ -121,7 +122,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
                 "The backup has no configuration, so the cloud gets the default settings."
             )
         if not (manifest.configuration or arguments.domain):
-            ask = input if sys.stdin.isatty() and sys.stdout.isatty() else None
+            ask = optional_input if sys.stdin.isatty() and sys.stdout.isatty() else None
             arguments.domain, *others = choose_domains(repository, manifest, progress.print, ask)
             if others and _OTHER_DOMAINS not in given:
                 arguments.set = [*(arguments.set or ()), f"{_OTHER_DOMAINS}={json.dumps(others)}"]

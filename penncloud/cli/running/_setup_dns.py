@@ -6,7 +6,7 @@ import argparse
 
 from msgspec.structs import replace
 
-from penncloud.cli.running._questions import ask
+from penncloud.cli.running._questions import ask, optional_input
 from penncloud.cli.running.dns import connect_provider, read_provider
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.dns.admin import check_connection, open_dns_admin, parse_addresses
@@ -48,7 +48,8 @@ def given_provider(arguments: argparse.Namespace) -> Provider | None:
 
 
 def ask_provider() -> Provider | None:
-    name = ask(f"DNS provider that gets the records ({', '.join(PROVIDERS)})", "none", _check_name)
+    question = f"DNS provider that gets the records ({', '.join(PROVIDERS)})"
+    name = ask(question, "none", _check_name, optional_input)
     if name == "none":
         return None
     kind = PROVIDERS[name]

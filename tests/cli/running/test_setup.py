@@ -185,5 +185,7 @@ class SetupTests(SynchronousTestCase):
             return subprocess.CompletedProcess(command, 0)
 
         self.patch(subprocess, "run", up)
-        self.assertIn("Type one of these", self.setup_cloud("club.example", stdin=Terminal()))
+        terminal = Terminal()
+        terminal.fileno = self.enterContext(Path(os.devnull).open()).fileno  # always readable
+        self.assertIn("Type one of these", self.setup_cloud("club.example", stdin=terminal))
         self.assertEqual(list(answers), [])
