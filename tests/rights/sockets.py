@@ -1,7 +1,7 @@
 """Clients of WebSockets, for servers without sockets."""
 
 from wsproto import ConnectionType, WSConnection
-from wsproto.events import Ping, Request, TextMessage
+from wsproto.events import CloseConnection, Ping, Request, TextMessage
 
 from tests.rights.servers import Connection
 
@@ -10,6 +10,7 @@ class SocketClient(Connection):
     def __init__(self, servers, target, headers=(), site=None):
         super().__init__(servers, site or servers.web)
         self._websocket, self._texts = WSConnection(ConnectionType.CLIENT), []
+        self.has_close_frame = False
         self.send(Request("localhost", target, extra_headers=list(headers)))
 
     @property
@@ -23,6 +24,8 @@ class SocketClient(Connection):
         for event in list(self._websocket.events()):
             if isinstance(event, TextMessage):
                 self._texts.append(event.data)
+            elif isinstance(event, CloseConnection):
+                self.has_close_frame = True
             elif isinstance(event, Ping) and not self.is_closed:
                 self.send(event.response())
 

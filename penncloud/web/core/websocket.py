@@ -81,6 +81,13 @@ class TextSocket:
             with suppress(LocalProtocolError):
                 self._websocket.loseConnection(reason)
 
+    def disconnect(self) -> None:
+        """End the connection after the last message, without a close frame. The client sees an error."""
+        if self.is_open:
+            self._end()
+            self._timeout.start(_CLOSE_S)
+            self._channel.transport.loseConnection()
+
     def _end(self) -> None:
         if self.is_open:
             self.is_open = False

@@ -2,7 +2,8 @@
 
 The client sends its username and its password, or "" and a token from `pre_auth`. It syncs when it gets
 "authenticated", and after each "notify_file". While it is connected it does not poll, so the socket is closed
-if a change could go unnoticed.
+if a change could go unnoticed. The desktop client ignores a close frame: only a broken connection makes it
+poll at once, and connect again later.
 
 After "listen notify_file_id", a server may name the changed files if it knows them. We do not.
 """
@@ -132,7 +133,7 @@ class _PushSocket(TextSocket):
         elif not self._has_credentials:
             self._has_credentials = True
             self._deadline.start(_START_S)
-            self._run(self._log_in(self._name, text))
+            self._run(self._log_in(self._name, text.rstrip("\r\n")))
 
     def closed(self) -> None:
         self._deadline.close()
@@ -150,7 +151,7 @@ class _PushSocket(TextSocket):
 
     def turn_away(self) -> None:
         self.send("err: Try again later")
-        self.close(CloseReason.TRY_AGAIN_LATER)
+        self.disconnect()
 
     async def _log_in(self, name: str, secret: str) -> None:
         found = await self._server.log_in(name, secret, self._address)
@@ -194,7 +195,7 @@ class _PushSocket(TextSocket):
 
     def _time_out(self) -> None:
         self.send("Authentication timeout")
-        self.close(CloseReason.POLICY_VIOLATION)
+        self.disconnect()
 
     def _run(self, step: Coroutine[Any, Any, None]) -> None:
         Deferred.fromCoroutine(step).addErrback(self._failed)

@@ -52,6 +52,8 @@ class PushCase(SynchronousTestCase):
 
     def check_closed(self, client, texts, seconds=2):
         self.assertEqual((client.texts(seconds), client.is_closed), (texts, True))
+        if texts:  # After a close frame, the desktop client does not plan another attempt.
+            self.assertEqual(client.has_close_frame, texts == REFUSED)
 
 
 class ChangeTests(PushCase):
@@ -356,6 +358,10 @@ class LoginTests(PushCase):
         self.assertEqual(
             begin(self.servers, Login("ann", PASSWORD), "GET /dav/").finish().status, 429
         )
+
+    def test_credentials_can_be_lines_from_a_terminal(self):
+        for end in ("\n", "\r\n"):
+            self.assertEqual(PushClient(self.servers, "ann" + end, PASSWORD + end).texts(), READY)
 
     def test_odd_names_are_refused(self):
         for name in ("a" * 5000, "\0", "ä/\n", "@"):
