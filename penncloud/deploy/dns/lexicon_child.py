@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.deploy.dns.zones import TYPES, Change
+from penncloud.deploy.dns.zones import DELEGATION, TYPES, Change, Listing, delegation_of, is_within
 from penncloud.platform.dns_record import DnsRecord
 
 # The pause after "too many requests", unless the provider names one.
@@ -27,6 +27,9 @@ _MAX_RUN_S: Final = 600
 _MAX_ERROR_CHARS: Final = 250
 # These are about one zone or one record, and not about the account or the provider.
 _REFUSALS: Final = (400, 403, 404, 409, 422)
+_READ_TYPES: Final = (*TYPES, DELEGATION)
+# Cloudflare lists this default as 1.
+_AUTOMATIC_TTL_S: Final = 300
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -60,7 +63,22 @@ class _Zone:
         self.items: dict[DnsRecord, dict[str, Any]] = {}
 
     def read(self) -> None:
-        self.items = {self.record_of(x): x for x in self.api.list_records() if x["type"] in TYPES}
+        self.items = {
+            self.record_of(x): x for x in self.api.list_records() if x["type"] in _READ_TYPES
+        }
+
+    def listing(self, names: Sequence[str]) -> Listing:
+        """Providers accept records below a delegation, but nobody gets them as an answer."""
+        cuts = {each.name for each in self.items if each.type == DELEGATION} - {self.name}
+        delegated = [name for name in names if any(is_within(name, each) for each in cuts)]
+        return dict.fromkeys(map(delegation_of, delegated), 0) | {
+            each: self.ttl_of(item)
+            for each, item in self.items.items()
+            if each.name in names and each.name not in delegated and each.type in TYPES
+        }
+
+    def ttl_of(self, item: dict[str, Any]) -> int:
+        return item.get("ttl") or 0
 
     def record_of(self, item: dict[str, Any]) -> DnsRecord:
         kind, value = item["type"], str(item["content"])
@@ -78,12 +96,13 @@ class _Zone:
         for each in change.remove if has_alias else ():
             self.delete(each)
         for each in change.add:
-            if each in self.items:
-                self.set_ttl(each)
-            else:
+            if each not in self.items:
                 self.create(each)
         for each in () if has_alias else change.remove:
             self.delete(each)
+        for each in change.add:
+            if each in self.items:
+                self.set_ttl(each)
 
     def create(self, record: DnsRecord) -> None:
         self.api.create_record(record.type, self.name_of(record), self.content_of(record))
@@ -121,7 +140,12 @@ class _Cloudflare(_Zone):
             self.api.delete_record(item["id"])
 
     def set_ttl(self, record: DnsRecord) -> None:
-        self.api.update_record(self.items[record]["id"], record.type, record.name, record.value)
+        """The library would replace the whole record, with its comment and its choice of the proxy."""
+        url = f"/zones/{self.api.domain_id}/dns_records/{self.items[record]['id']}"
+        self.api._patch(url, {"ttl": self.settings["ttl"]})
+
+    def ttl_of(self, item: dict[str, Any]) -> int:
+        return _AUTOMATIC_TTL_S if item["ttl"] == 1 else super().ttl_of(item)
 
 
 class _SetZone(_Zone, ABC):
@@ -197,7 +221,7 @@ class _PowerDns(_SetZone):
     def read(self) -> None:
         """The library lists disabled records, and appends the zone to aliases of other domains."""
         items = [each for each in self._all_items() if not each["disabled"]]
-        self.items = {self.record_of(each): each for each in items if each["type"] in TYPES}
+        self.items = {self.record_of(each): each for each in items if each["type"] in _READ_TYPES}
 
     def _all_items(self) -> list[dict[str, Any]]:
         return [found | x for found in self.api.zone_data()["rrsets"] for x in found["records"]]
@@ -240,9 +264,7 @@ def answer(request: Request) -> Answer:
             return _find_zone(request)
         zone = _open(request, request.zone)
         zone.read()
-        records = [
-            (x, item.get("ttl") or 0) for x, item in zone.items.items() if x.name in request.names
-        ]
+        records = list(zone.listing(request.names).items())
         return Answer(records=records, refused=_apply(request, zone))
     except Exception as error:  # noqa: BLE001 - the library raises plain Exception
         status, pause_s = _status(error)

@@ -28,7 +28,7 @@ from twisted.internet.protocol import connectionDone
 from twisted.protocols.basic import Int16StringReceiver
 from twisted.python.failure import Failure
 
-from penncloud.deploy.dns.zones import DELEGATION, Change, Listing, ProviderFailed, is_within
+from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed, delegation_of, is_within
 from penncloud.platform.config import parse_address
 from penncloud.platform.dns_record import DnsRecord
 from penncloud.platform.errors import ConfigurationError
@@ -80,16 +80,7 @@ class Rfc2136Zones:
 
     async def find_zone(self, name: str) -> str:
         async with self._connected() as connection:
-            while name:
-                answer = await connection.ask(dns.message.make_query(name, "SOA", flags=0))
-                if not answer.flags & dns.flags.AA:
-                    return ""
-                for found in answer.answer or answer.authority:
-                    zone = found.name.to_text(omit_final_dot=True).lower()
-                    if found.rdtype == dns.rdatatype.SOA and is_within(name, zone):
-                        return zone
-                name = name.partition(".")[2]  # It is an alias.
-        return ""
+            return await connection.find_zone(name)
 
     async def read(self, zone: str, names: Sequence[str]) -> Listing:
         listing: Listing = {}
@@ -104,7 +95,8 @@ class Rfc2136Zones:
         refused = {}
         async with self._connected() as connection:
             for change in changes:
-                update, name = dns.update.UpdateMessage(zone), dns.name.from_text(change.name)
+                update = await connection.begin_update(zone, change.name)
+                name = dns.name.from_text(change.name)
                 # A text is deleted in the strings into which it is divided there.
                 for kind in {each.type for each in change.remove}:
                     for record, _, data in _records(await connection.query(change.name, kind)):
@@ -177,12 +169,28 @@ class _Connection(Int16StringReceiver):
             raise dns.exception.DNSException(f"{dns.rcode.to_text(answer.rcode())} for {name}")
         return answer
 
+    async def find_zone(self, name: str) -> str:
+        while name:
+            answer = await self.ask(dns.message.make_query(name, "SOA", flags=0))
+            if not answer.flags & dns.flags.AA:
+                return ""
+            for found in answer.answer or answer.authority:
+                zone = found.name.to_text(omit_final_dot=True).lower()
+                if found.rdtype == dns.rdatatype.SOA and is_within(name, zone):
+                    return zone
+            name = name.partition(".")[2]  # It is an alias.
+        return ""
+
+    async def begin_update(self, zone: str, name: str) -> dns.update.UpdateMessage:
+        """The server may have a zone below `zone`, such as `_acme-challenge`, which hides its records."""
+        return dns.update.UpdateMessage(max(zone, await self.find_zone(name), key=len))
+
     async def read_name(self, name: str) -> Listing:
         listing: Listing = {}
         for kind in ("TXT", "SRV") if "._" in f".{name}" else ("A", "AAAA", "MX", "TXT"):
             answer = await self.query(name, kind)
             if not answer.flags & dns.flags.AA:
-                return {DnsRecord(name, DELEGATION, "(another name server)"): 0}
+                return {delegation_of(name): 0}
             listing |= {record: ttl_s for record, ttl_s, _ in _records(answer)}
             if answer.rcode() == dns.rcode.NXDOMAIN or any(x.type == "CNAME" for x in listing):
                 break
@@ -195,7 +203,7 @@ class _Connection(Int16StringReceiver):
         below = await self.query(f"_.{name}", "CNAME")
         if below.rcode() == dns.rcode.NXDOMAIN or not below.flags & dns.flags.AA:
             return False
-        question = dns.update.UpdateMessage(zone)
+        question = await self.begin_update(zone, name)
         question.present(dns.name.from_text(name))
         return (await self.ask(question)).rcode() == dns.rcode.NXDOMAIN
 

@@ -54,5 +54,9 @@ class Zones(Protocol):
         ...
 
 
+def delegation_of(name: str) -> DnsRecord:
+    return DnsRecord(name, DELEGATION, "(another name server)")
+
+
 def is_within(name: str, domain: str) -> bool:
     return f".{name}".endswith(f".{domain}")

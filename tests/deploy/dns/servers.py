@@ -85,6 +85,7 @@ class Bind(_Server):
                 directory "{self.directory}"; pid-file none; session-keyfile none;
                 listen-on port {self.port} {{ {self.host}; }}; listen-on-v6 {{ none; }};
                 recursion no; dnssec-validation no; notify no; allow-transfer {{ none; }};
+                check-names primary ignore;
             }};"""
         for zone, lines in zones.items():
             start = f"$TTL 3600\n@ SOA ns root 1 60 60 600 5\n@ NS ns\nns A {self.host}\n"

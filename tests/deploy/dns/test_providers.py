@@ -132,6 +132,12 @@ class RealServerTests(TestCase):
         zones = zones_of(Bind(self, "_domainkey NS ns").provider)
         self.assertEqual([each.type for each in await zones.read(ZONE, [KEY.name])], ["NS"])
 
+    async def test_name_is_changed_in_its_own_zone_on_the_same_server(self):
+        server = Bind(self, "_domainkey NS ns", zones={f"_domainkey.{ZONE}": "*.a TXT other"})
+        zones = zones_of(server.provider)
+        self.assertEqual(await zones.apply(ZONE, [change([KEY])]), {})
+        self.assertEqual(await zones.read(ZONE, [KEY.name]), {KEY: 300})
+
     async def test_refusal_stops_only_its_change(self):
         server = Bind(self, '@ TXT "v=spf1 " "mx -all"', types="TXT")
         refused = await zones_of(server.provider).apply(ZONE, [change([FIRST]), change([], [SPF])])
@@ -287,6 +293,26 @@ class CloudflareTests(_MadeUpCase):
             "priority": 10,
         }
         self.assertEqual(self.sent, [("POST", "dns_records", body), ("DELETE", "old", {})])
+
+    def test_automatic_ttl_is_five_minutes_and_is_shortened_after_a_removal(self):
+        listed = [
+            {"id": each.value, "name": each.name, "type": "A", "content": each.value, "ttl": 1}
+            for each in (FIRST, SECOND)
+        ]
+        found = self.ask(listed, names=[FIRST.name], changes=[change([FIRST], [SECOND], 60)])
+        self.assertEqual(found.records, [(FIRST, 300), (SECOND, 300)])
+        self.assertEqual(
+            self.sent, [("DELETE", SECOND.value, {}), ("PATCH", FIRST.value, {"ttl": 60})]
+        )
+
+    def test_delegated_name_is_recognized(self):
+        kinds = {ZONE: "NS", f"_domainkey.{ZONE}": "NS", KEY.name: "TXT"}
+        listed = [
+            {"id": "1", "name": name, "type": kind, "content": "ns.other.test", "ttl": 1}
+            for name, kind in kinds.items()
+        ]
+        found = self.ask(listed, names=[ZONE, FIRST.name, KEY.name]).records
+        self.assertEqual([(each.name, each.type) for each, _ in found], [(KEY.name, "NS")])
 
     def test_rate_limit_is_passed_on(self):
         found = self.ask(status=429)
