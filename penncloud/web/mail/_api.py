@@ -109,7 +109,8 @@ async def send_mail(call: Call, body: NewMessage, idempotency_key: IdempotencyKe
     """
     context, mail = call.context, call.cloud.mail
     token = f"api {idempotency_key or context.environment.entropy(16).hex()}"
-    if await mail.outbox.was_sent(call.user, token):
+    is_repeated = mail.scheduling.complete_earlier if body.send_at else mail.outbox.was_sent
+    if await is_repeated(call.user, token):
         return Sent(repeated=True)
     recipients = await read_recipients(context, body.to, body.cc, body.bcc)
     draft = Draft(

@@ -223,7 +223,8 @@ class ComposePages(MessagePages):
         try:
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
             # If the browser has not received the first response, the draft is already deleted.
-            if not await self._cloud.mail.outbox.was_sent(user, draft.send_token):
+            is_repeated = mail.scheduling.complete_earlier if is_later else mail.outbox.was_sent
+            if not await is_repeated(user, draft.send_token):
                 stored = await self._stored_attachments(request, draft)
                 message = await self._composer.message(user, draft, form, stored)
                 sent = user, draft.send_token, self._sender(request, draft), recipients, message

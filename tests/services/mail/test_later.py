@@ -283,6 +283,15 @@ class ScheduleTests(LaterCase):
                     self.assertGreater(writes, 3)
                     break
 
+    async def test_a_repeated_request_makes_up_for_the_job_that_was_not_stored(self) -> None:
+        hook = self.world.table.refuse(WRITES, lambda each: each.row.startswith(b"jobs/"))
+        with self.assertRaises(Unavailable):
+            await self.schedule()
+        hook.stop()
+        self.assertFalse(await self.schedule())
+        await self.world.run_jobs(HOUR_S)
+        self.assertEqual(await self.counts(), [1, 1, 0, 0])
+
     async def test_it_is_either_sent_or_a_draft_whenever_cancelling_dies(self) -> None:
         outcomes = []
         for writes in count():

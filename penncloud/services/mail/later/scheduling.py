@@ -122,7 +122,7 @@ class Scheduling:
         A message with this token counts as sent from now on. Also raises AccessChanged, BadFolder.
         """
         mailbox, environment = self._mailbox(user), self._common.environment
-        if await self._outbox.was_sent(user, token):
+        if await self.complete_earlier(user, token):
             return False
         if send_at > environment.now() + MAX_AHEAD_S:
             raise InvalidMessage(tr("a message can be scheduled at most a year ahead"))
@@ -158,6 +158,15 @@ class Scheduling:
         finally:
             await self._common.jobs.schedule(LATER, user)
         return bool(is_new)
+
+    async def complete_earlier(self, user: str, token: str) -> bool:
+        """Return whether a request repeats one that has stored its message. If so, request the job.
+
+        The earlier request may have failed between these two steps.
+        """
+        if is_repeated := await self._outbox.was_sent(user, token):
+            await self._common.jobs.schedule(LATER, user)
+        return is_repeated
 
     async def folder_id(self, user: str) -> str:
         """Return the folder that lists the user's scheduled messages."""
