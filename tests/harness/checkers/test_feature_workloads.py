@@ -12,9 +12,12 @@ from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
+from penncloud.services.mail.later import snoozing
+from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.store.table import StorageFailed
 from tests.harness.checkers.calendar_workload import Calendars
 from tests.harness.checkers.chat_workload import Chat
+from tests.harness.checkers.delayed_mail_workload import DelayedMail
 from tests.harness.checkers.deletion_workload import Deletions
 from tests.harness.checkers.document_workload import Documents
 from tests.harness.checkers.job_workload import BackgroundJobs
@@ -77,6 +80,48 @@ class DocumentTests(WorkloadCase):
             "was never added": lambda x: x.found.append("other"),
         }.items():
             self.assertIn(text, self.violations(documents, falsify))
+
+
+class DelayedMailTests(WorkloadCase):
+    def record_mail(self):
+        self.start_jobs()
+        mail = DelayedMail(random.Random(1))
+        mail.start(self.user)
+        return self.record(mail, 25)
+
+    def test_histories(self):
+        mail = self.record_mail()
+        self.assertEqual(self.violations(mail), "")
+        sent, cancelled, snoozed = (
+            of_kind(mail, x)[-1].key for x in ("hasten", "cancel", "snooze")
+        )
+        places = of_kind(mail, "get")[0].result
+        for subject, wrong in (
+            (sent, ["sent"]),
+            (sent, ["sent", "arrived", "arrived"]),
+            (sent, ["drafts"]),
+            (cancelled, []),
+            (cancelled, ["drafts", "arrived"]),
+            (snoozed, []),
+            ("other", ["arrived"]),
+        ):
+            of_kind(mail, "get")[0].result = places | {subject: wrong}
+            self.assertIn(f"{subject} is in {wrong}", self.violations(mail))
+
+    def test_cancellation_without_effect(self):
+        async def ignore(*_):
+            pass
+
+        self.patch(Scheduling, "cancel", ignore)
+        self.assertRegex(self.violations(self.record_mail()), "'arrived'] after.* cancel ")
+
+    def test_message_that_returns_twice(self):
+        async def wake_twice(mailbox, folder_id, due):
+            for transfer in mailbox.editor.copy, mailbox.editor.move:
+                await transfer(folder_id, [each.uid for each in due], "inbox")
+
+        self.patch(snoozing, "_wake", wake_twice)
+        self.assertIn("is in ['inbox', 'inbox'", self.violations(self.record_mail()))
 
 
 class CalendarTests(WorkloadCase):

@@ -30,6 +30,7 @@ from penncloud.store.table import StorageFailed, Unavailable
 from tests.harness.checkers import service_workloads, workloads
 from tests.harness.checkers.calendar_workload import Calendars
 from tests.harness.checkers.chat_workload import Chat
+from tests.harness.checkers.delayed_mail_workload import DelayedMail
 from tests.harness.checkers.deletion_workload import Deletions
 from tests.harness.checkers.document_workload import Documents
 from tests.harness.checkers.history import History
@@ -66,6 +67,7 @@ WORKLOADS: Final[dict[str, type[Workload]]] = {
         workloads.Flags,
         service_workloads.Mail,
         service_workloads.Files,
+        DelayedMail,
         Documents,
         Chat,
         Calendars,
