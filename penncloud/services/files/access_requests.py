@@ -19,6 +19,7 @@ from penncloud.services.base.rights import Right
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.heirs import heirs_of
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.entries import if_exists
@@ -52,6 +53,10 @@ class AccessRequests:
         await self._common.throttle.add(REQUEST_LIMIT, user)
         if await if_exists(self._files.home(user).find_address(address)):
             return
+        for owner in (address.owner, *await heirs_of(self._common.table, address.owner)):
+            await self._ask_owner(user, Address(owner, address.entry_id))
+
+    async def _ask_owner(self, user: str, address: Address) -> None:
         found = await if_exists(self._files.tree(address.owner).find_id(address.entry_id))
         if found is None or found[1].owner:
             return

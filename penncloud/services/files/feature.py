@@ -26,6 +26,7 @@ from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home import team_folders
+from penncloud.services.files.home.heirs import HEIR_ROW, add_heir, remove_heir
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.deletion import delete_owner
@@ -61,6 +62,7 @@ class FilesFeature(Feature):
         POINTER_ROWS,
         LINK_INDEX,
         AUDIENCE_INDEX,
+        HEIR_ROW,
         BLOB_PREVIEWS,
         DOCUMENT_ROWS,
     )
@@ -151,11 +153,13 @@ class FilesFeature(Feature):
     async def hand_over(self, owner: str, heir: str) -> None:
         await inheritance.hand_over(self._trees, owner, heir)
         if await inheritance.find_heir(self.files.as_owner(owner)) is not None:
+            await add_heir(self._table, owner, heir)
             await self._photo_sizes(heir).scan_again()
             await self.files.words(heir).scan_again()
 
     async def delete(self, owner: str) -> None:
         await delete_owner(self._trees, owner)
+        await remove_heir(self._table, owner)
         await self.files.words(owner).delete()
         await self._photo_sizes(owner).delete()
         await self._common.throttle.forget(NOTICE_LIMIT, owner)

@@ -29,6 +29,7 @@ from penncloud.services.files.history.recent import RecentUpload, recent_uploads
 from penncloud.services.files.history.trash import Trash, TrashPage
 from penncloud.services.files.history.versions import delete_file_versions, restore_version
 from penncloud.services.files.home.addresses import Address, address_of, find_readable
+from penncloud.services.files.home.heirs import heirs_of
 from penncloud.services.files.home.places import SEPARATOR, Place, Places
 from penncloud.services.files.home.restored_folders import restore_and_reunite
 from penncloud.services.files.home.teams import Team, Teams
@@ -244,23 +245,29 @@ class Home:
 
     async def find_address(self, address: Address) -> tuple[Folder, Entry]:
         """Return the file or folder with a lasting address, and its folder. Raises NoSuchEntry."""
-        ids = [address.entry_id]
-        tree = self._trees.tree(address.owner)
-        readable = await find_readable(self._places, tree, ids)
-        if not any(entry.can_change for _, entry in readable):
-            shares = self._trees.shares(address.owner)
-            if await shares.mount_for_audience(address.entry_id, self._user):
-                readable = await find_readable(self._places, tree, ids)
-        for found in readable:
+        for found in await self._find_in(address.owner, address.entry_id):
             return found
-        # The heir of a deleted owner has the files with the same ids. Finding them reads each sharer's tree.
+        # The heir of a deleted owner has the files with the same ids.
         table = self._trees.table
+        for heir in await heirs_of(table, address.owner):
+            for found in await self._find_in(heir, address.entry_id):
+                return found
+        # A server of version 0.4 notes no heir. Finding one reads each sharer's tree.
         if not any(
             await both(find_account(table, address.owner), find_group(table, address.owner))
         ):
-            for found in await self.find_ids(ids):
+            for found in await self.find_ids([address.entry_id]):
                 return found
         raise NoSuchEntry(tr("this does not exist, or is not shared with you"))
+
+    async def _find_in(self, owner: str, entry_id: str) -> Sequence[tuple[Folder, Entry]]:
+        tree = self._trees.tree(owner)
+        readable = await find_readable(self._places, tree, [entry_id])
+        if not any(entry.can_change for _, entry in readable):
+            shares = self._trees.shares(owner)
+            if await shares.mount_for_audience(entry_id, self._user):
+                return await find_readable(self._places, tree, [entry_id])
+        return readable
 
     async def find_ids(self, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
         """Return the readable entries of any owner that have these ids, with their folders."""
