@@ -9,24 +9,28 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Final
 
 from attrs import define, field
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.records import RowCache
-from penncloud.services.base.rights import NotAllowed
+from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.fields import BadEvent, EventFields
 from penncloud.services.calendars.ical.links import MAX_ATTACHMENTS, Attachment, attachments_of
 from penncloud.services.calendars.notes_index import (
-    audience_key,
+    AUDIENCE_KEY,
     audience_name,
     document_urls,
     names_with_key,
+    owner_of,
 )
-from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses
+from penncloud.services.calendars.scheduling.addresses import AT_ONCE, MAX_LISTED, Addresses
+from penncloud.services.calendars.scheduling.notes_rights import listed_since, listing_note
 from penncloud.services.calendars.scheduling.participants import attendees
 from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import title_of
@@ -42,10 +46,12 @@ from penncloud.services.calendars.view import (
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.cooperation import Document, DocumentFolder, SharedDocuments
+from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.audiences import AudienceSource
 from penncloud.services.identity.groups import group_members
 
 _ATTEMPTS: Final = 4
+_CLOCK_SKEW_S: Final = 5.0
 _KEPT_BYTES: Final = 4 * 1024 * 1024
 
 
@@ -59,10 +65,10 @@ class EventNotes:
         self._documents = documents
         self._editor = editor
 
-    async def find(self, view: CalendarView[BusyTimes], item: Item) -> Document | None:
+    async def find(self, item: Item) -> Document | None:
         """Return the notes of an event. One without an attached document takes no read."""
-        urls = document_urls(item.content)[:MAX_ATTACHMENTS]
-        return await self._documents.find(_audience(view, item), urls) if urls else None
+        key, urls = item.notes.get(AUDIENCE_KEY), document_urls(item.content)[:MAX_ATTACHMENTS]
+        return await self._documents.find(audience_name(key), urls) if key and urls else None
 
     async def create(self, view: CalendarView[BusyTimes], name: str) -> Document:
         """Create and attach the notes of an event or series, unless it has some. Return them.
@@ -80,7 +86,7 @@ class EventNotes:
             raise NotAllowed(
                 tr("only those who can change the organizer's event can add notes to it")
             )
-        if document := await self.find(view, item):
+        if document := await self.find(item):
             return document
         series, first = item.content.series, item.content.find("")
         if first is None:
@@ -89,9 +95,8 @@ class EventNotes:
         shown = ((series.repeats and series.find(first.start)) or first).component
         title = title_of(first.component)
         label = title[:100] if series.repeats else f"{first.start:%Y-%m-%d} {title[:100]}"
-        folder = DocumentFolder(
-            _audience(view, item), label, label, parent=translate(tr("Meeting notes"))
-        )
+        audience = audience_name(await _ensure_key(view.require(Edit), item))
+        folder = DocumentFolder(audience, label, label, parent=translate(tr("Meeting notes")))
         document = await self._documents.create(
             view.user, folder, translate(tr("Notes - {title}", title=title))
         )
@@ -101,8 +106,19 @@ class EventNotes:
         return document
 
 
-def _audience(view: CalendarView[BusyTimes], item: Item) -> str:
-    return audience_name(audience_key(view.collection, item.uid, item.notes))
+@retry_on_conflict
+async def _ensure_key(view: CalendarView[Edit], item: Item) -> str:
+    """Return the key of an event, and store one if it has none. Raises ObjectChanged."""
+    stored = next(iter(await view.stored().objects([item.name])), None)
+    if stored is None or stored.etag != item.etag:
+        raise ObjectChanged(tr("the event has been changed meanwhile"))
+    if key := stored.notes.get(AUDIENCE_KEY):
+        return key
+    key = f"{view.owner}:{view.environment.entropy(16).hex()}"
+    listing = listing_note(item.content, {}, view.environment.now())
+    notes = {**stored.notes, **listing, AUDIENCE_KEY: key}
+    await view.write([view.as_put(item.name, item.content, notes, stored.data)])
+    return key
 
 
 @define
@@ -156,7 +172,7 @@ class EventAudiences(AudienceSource):
         return await self._kept.get(key, partial(self._read, key))
 
     async def _read(self, key: str) -> _People:
-        people = _People(key.partition(":")[0])
+        people = _People(owner_of(key))
         for view in await self._calendars.owned_by(people.owner):
             calendar = view.collection
             names = await names_with_key(view.stored(), key) if calendar.count else []
@@ -173,4 +189,13 @@ class EventAudiences(AudienceSource):
             return set()
         host = (await self._addresses.route(organizer_of(item.content), owner)).user
         routes = await self._addresses.routes(local, host or owner)
-        return {user for route in routes.values() for user in route.users}
+        users = {user for route in routes.values() if not route.user for user in route.users}
+        since = listed_since((each for each in routes if routes[each].user), item.notes, inf)
+        reads = (find_account(self._common.table, routes[each].user) for each in since)
+        for time_s, account in zip(
+            since.values(), await gather_limited(AT_ONCE, reads), strict=True
+        ):
+            # A newer account has only the address of the one who was invited.
+            if account and account.created <= time_s + _CLOCK_SKEW_S:
+                users.add(account.name)
+        return users

@@ -1,19 +1,17 @@
 """The index of the events that have a document among their attachments.
 
-Such an event has the key of an audience in its `Item.notes`, which no app can write. The key is made from
-the event's first place, and stays when it moves to another calendar of its owner or its series is split.
+Such an event has the key of an audience in its `Item.notes`, which no app can write. It is `OWNER:RANDOM`,
+so no other event gets it by having the same UID. It stays when the event moves to another calendar of its
+owner or its series is split.
 """
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Mapping
 from typing import Final
 
 from penncloud.services.base.records import BYTES
 from penncloud.services.calendars.ical.links import attachments_of
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.contents import Contents
 from penncloud.services.cooperation import DOCUMENT_PATH
 
@@ -27,12 +25,8 @@ def document_urls(content: CalendarObject) -> list[str]:
     return [url for url in dict.fromkeys(urls) if DOCUMENT_PATH in url]
 
 
-def audience_key(collection: Collection, uid: str, notes: Mapping[str, str]) -> str:
-    """Return the key of an event, which is `OWNER:DIGEST`."""
-    start = f"{collection.owner}:"
-    if (key := notes.get(AUDIENCE_KEY, "")).startswith(start):
-        return key
-    return start + hashlib.sha256(f"{collection.id} {uid}".encode()).hexdigest()[:32]
+def owner_of(key: str) -> str:
+    return key.partition(":")[0]
 
 
 def audience_name(key: str) -> str:

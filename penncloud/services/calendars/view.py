@@ -43,9 +43,9 @@ from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
     AUDIENCE_KEY,
-    audience_key,
     document_urls,
     index_key,
+    owner_of,
 )
 from penncloud.services.calendars.task_index import (
     first_tasks,
@@ -422,15 +422,17 @@ class CalendarView(Generic[_Checked_co]):
         etag: str | None = None,
         *,
         schedules: bool = True,
+        moved: StoredObject | None = None,
     ) -> Item:
         """Store an object, and return it. Its `data` differs from that of `content` if scheduling changed it.
 
         etag: what the present object has to have; "" if there must be none, "*" for any.
+        moved: the same object at its former place with this owner, whose notes and alarms it keeps.
         Raises NotAllowed, ObjectChanged, BadObject, NoSuchCollection and QuotaExceeded.
         """
         self.require(Edit)  # Not even a manager can change a calendar with a `SOURCE`.
         self.check(content)
-        change = await self._change(name, content, etag, schedules)
+        change = await self._change(name, content, etag, schedules, moved)
         # A room has answered by now.
         for item in await self.get_many([name]) if change.operations else ():
             return item
@@ -481,8 +483,9 @@ class CalendarView(Generic[_Checked_co]):
             | task_entries(content)
             | word_entries(content, kept.get(AUTHOR, ""))
         )
-        if document_urls(content):
-            kept[AUDIENCE_KEY] = audience_key(self.collection, content.uid, kept)
+        if AUDIENCE_KEY in kept and owner_of(kept[AUDIENCE_KEY]) != self.owner:
+            del kept[AUDIENCE_KEY]
+        if AUDIENCE_KEY in kept and document_urls(content):
             index[index_key(kept[AUDIENCE_KEY])] = b""
         return Put(name, content.uid, content.data, index, kept)
 
@@ -528,9 +531,10 @@ class CalendarView(Generic[_Checked_co]):
         new: CalendarObject | None,
         etag: str | None,
         schedules: bool,
+        moved: StoredObject | None = None,
     ) -> Change:
         scheduler = self._scheduler if schedules else None
-        change = await self._store(name, new, etag, scheduler)
+        change = await self._store(name, new, etag, scheduler, moved)
         if scheduler is not None:
             await scheduler.follow(change)
         return change
@@ -542,6 +546,7 @@ class CalendarView(Generic[_Checked_co]):
         new: CalendarObject | None,
         etag: str | None,
         scheduler: Scheduler | None,
+        moved: StoredObject | None,
     ) -> Change:
         stored = next(iter(await self._contents.objects([name])), None)
         old = self._item(stored) if stored else None
@@ -555,11 +560,14 @@ class CalendarView(Generic[_Checked_co]):
         if old and new and old.uid != new.uid:
             raise UidTaken(name)  # RFC 4791, 5.3.2.1
         change = Change(self, name, old, new, dict(old.notes if old else {}))
+        if moved is not None:
+            change.notes = {key: each for key, each in moved.notes.items() if key != UNTOUCHED}
         if scheduler is not None:
             await scheduler.prepare(change)
         if change.new:
+            earlier = moved or stored
             change.stored = self.as_put(
-                name, change.new, change.notes, stored.data if stored else b""
+                name, change.new, change.notes, earlier.data if earlier else b""
             )
         await self.write([change.stored or Delete(name)], change.operations)
         return change

@@ -130,7 +130,7 @@ class EventPages(Pages):
             description=description,
             meeting=meeting,
             attachments=attachments_of(event),
-            offers_notes=can_add_notes(view, item) and not await notes.find(view, item),
+            offers_notes=can_add_notes(view, item) and not await notes.find(item),
             link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
             repetition=repetition_text(item.content.series),

@@ -1,6 +1,8 @@
 """The documents of channels and the notes of events, and who can edit them."""
 
 from penncloud.services.base.rights import Edit
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.fields import Alarm, EventFields
 from penncloud.services.cooperation import DOCUMENT_PATH
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.tree.entries import if_exists
@@ -31,6 +33,20 @@ class DocumentsCase(TeamCase):
                 await home.destination(found[0].id, found[1].name)
                 names.append(user)
         return " ".join(names)
+
+    async def delete(self, user, heir=""):
+        await self.cloud.deletions.start(user, heir, actor="admin")
+        for _ in range(5):
+            self.now += 600
+            await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+
+    async def replace(self, user, heir=""):
+        """Delete a user, and give the name to somebody else."""
+        await self.delete(user, heir)
+        if heir:
+            await self.cloud.mail.aliases.delete(user)
+        await self.cloud.deletions.release(user, actor="admin")
+        await self.cloud.accounts.create(user, PASSWORD)
 
     async def check_noticed(self, document, change):
         """Check that a change reaches those who watch the rights to a document."""
@@ -123,12 +139,37 @@ class ChannelTests(DocumentsCase):
 
     async def test_links_work_after_the_owner_has_handed_over(self):
         document = await self.create("bob")
-        await self.cloud.deletions.start("bob", "sam", actor="admin")
-        for _ in range(5):
-            self.now += 600
-            await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        await self.delete("bob", "sam")
         self.assertFalse(await self.cloud.files.tree("bob").exists())
         self.assertEqual(await self.editors(document, ["ann", "rita", "sam"]), "ann sam")
+
+    async def test_a_later_member_follows_a_link_to_the_heir_of_an_heir(self):
+        document = await self.create("bob")
+        await self.delete("bob", "sam")
+        await self.delete("sam", "ann")
+        await self.channels.add(self.plans, ["rita"])
+        self.assertEqual(await self.editors(document, ["ann", "rita"]), "ann rita")
+
+    async def test_links_work_after_the_name_of_the_owner_is_used_again(self):
+        document = await self.create("bob")
+        await self.replace("bob", "sam")
+        self.assertEqual(await self.editors(document), "ann sam")
+
+    async def requests(self, user):
+        news = await self.cloud.notifications.news(user)
+        return [each.actor for each in news.notifications if each.kind == "access_request"]
+
+    async def test_the_heir_is_asked_for_access(self):
+        document = await self.create("bob")
+        await self.delete("bob", "sam")
+        await self.post("rita", "/file/ask", id=document.key)
+        self.assertEqual(await self.requests("sam"), ["rita"])
+
+    async def test_a_request_for_access_does_not_pass_to_a_new_user_of_the_name(self):
+        await self.post("sam", "/file/ask", id=(await self.create()).key)
+        self.assertEqual(await self.requests("ann"), ["sam"])
+        await self.replace("sam")
+        self.assertEqual(await self.requests("ann"), [])
 
 
 class EventTests(DocumentsCase):
@@ -180,6 +221,29 @@ class EventTests(DocumentsCase):
         await self.change(query, **self.inviting("sam"))
         self.assertEqual(await self.editors(document), "ann bob sam")
 
+    async def move_in_app(self):
+        await self.cloud.calendars.create("ann", "Work", name="work")
+        old, new = (f"/calendars/ann/{each}/{self.item.name}" for each in ("default", "work"))
+        self.act_as("ann")
+        await self.check(201, "MOVE", old, None, destination=new)
+
+    async def test_they_follow_an_event_that_an_app_moves(self):
+        document = await self.meeting("bob")
+        await self.move_in_app()
+        self.assertEqual(await self.editors(document), "ann bob")
+
+    async def test_an_event_that_an_app_moves_keeps_the_reminders_of_others(self):
+        await self.meeting()
+        await self.api("ann").call("PUT", "/calendars/default/shares/sam", {"right": "write"})
+        view, item = await self.cloud.calendars.find("sam", self.item.uid)
+        editor = self.cloud.feature(CalendarsFeature).editor
+        await editor.update(view, item.name, EventFields(alarms=[Alarm(10)]))
+        await self.move_in_app()
+        await self.api("ann").call("PUT", "/calendars/work/shares/sam", {"right": "write"})
+        for user, count in (("sam", 1), ("ann", 0)):
+            _, item = await self.cloud.calendars.find(user, self.item.uid)
+            self.assertEqual(len(item.content.main.named("VALARM")), count)
+
     async def test_those_who_can_change_the_event_can_edit_them(self):
         await self.cloud.groups.update("lab", has_calendar=True)
         document = await self.meeting(key="lab~default")
@@ -207,6 +271,55 @@ class EventTests(DocumentsCase):
         self.assertEqual(
             (await self.post("bob", f"/calendar/default/notes/{copy.name}")).status, 403
         )
+
+    async def store(self, user, key, item):
+        view = await self.cloud.calendars.open(user, key)
+        await view.require(Edit).put(item.name, item.content)
+
+    async def test_a_copy_at_the_place_from_which_the_event_has_moved_gives_no_right(self):
+        document = await self.meeting()
+        await self.api("ann").call("PUT", "/calendars/default/shares/sam", {"right": "write"})
+        _, copy = await self.cloud.calendars.find("sam", self.item.uid)
+        await self.cloud.calendars.create("ann", "Work", name="work")
+        await self.change("?move_to=work")
+        await self.store("sam", "ann~default", copy)
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_a_copy_of_a_deleted_private_event_gives_no_right(self):
+        await self.cloud.groups.update("lab", has_calendar=True)
+        document = await self.meeting(key="lab~default")
+        _, copy = await self.cloud.calendars.find("bob", self.item.uid)
+        await self.change(private=True)
+        await self.api("ann").call("DELETE", self.event)
+        await self.store("bob", "lab~default", copy)
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_a_new_user_with_the_name_of_the_organizer_gets_no_right(self):
+        document = await self.meeting()
+        _, copy = await self.cloud.calendars.find("ann", self.item.uid)
+        await self.replace("ann", "sam")
+        await self.store("ann", "default", copy)
+        self.assertEqual(await self.editors(document._replace(owner="sam")), "sam")
+
+    async def test_a_new_user_with_the_name_of_an_attendee_has_to_be_invited(self):
+        document = await self.meeting("bob", "sam")
+        await self.replace("sam")
+        await self.change(title="Second review")
+        self.assertEqual(await self.editors(document), "ann bob")
+        await self.change(**self.inviting("bob"))
+        await self.change(**self.inviting("bob", "sam"))
+        self.assertEqual(await self.editors(document), "ann bob sam")
+
+    async def test_undoing_the_deletion_of_a_moved_event_brings_the_right_back_for_an_hour(self):
+        document = await self.meeting("bob")
+        await self.cloud.calendars.create("ann", "Work", name="work")
+        await self.change("?move_to=work")
+        for pause_s, editors in ((3500, "ann bob"), (3700, "ann")):
+            view, item = await self.cloud.calendars.find("ann", self.item.uid)
+            await view.require(Edit).delete(item.name)
+            self.now += pause_s
+            await self.store("ann", "work", item)
+            self.assertEqual(await self.editors(document), editors)
 
     async def test_a_shared_folder_of_the_same_name_does_not_get_them(self):
         await self.dav("ann", 201, "MKCOL", "Meeting%20notes")

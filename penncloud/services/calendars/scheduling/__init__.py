@@ -2,4 +2,5 @@
 
 `participants`, `versions`, `outgoing`, `incoming` and `texts` are pure. `scheduler` takes part in each change
 of an event, `dispatch` delivers the messages, and `reception` applies them to the recipient's calendar.
+`notes_rights` is the part of each change that concerns the event's notes.
 """

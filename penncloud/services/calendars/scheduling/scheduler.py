@@ -25,10 +25,6 @@ from penncloud.services.calendars.ical.fields import (
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
-from penncloud.services.calendars.notes_index import (
-    AUDIENCE_KEY,
-    audience_name,
-)
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
@@ -42,6 +38,7 @@ from penncloud.services.calendars.scheduling.dispatch import (
     notification_prefix,
     pending_cell,
 )
+from penncloud.services.calendars.scheduling.notes_rights import NotesRights
 from penncloud.services.calendars.scheduling.participants import (
     DELIVERED,
     FAILED,
@@ -84,7 +81,7 @@ from penncloud.services.collections.collections import (
     etag_of,
 )
 from penncloud.services.common import Common
-from penncloud.services.cooperation import Post, SharedDocuments
+from penncloud.services.cooperation import Post
 from penncloud.store.table import Unavailable
 
 # Keys of `Item.notes`.
@@ -104,6 +101,7 @@ class Scheduling:
     def __init__(self, common: Common, calendars: Calendars, post: Post) -> None:
         self._common = common
         self._calendars = calendars
+        self._notes = NotesRights(common)
         self.rooms = Rooms(common, calendars)
         self.addresses = Addresses(post, self.rooms, common.cluster.domain, common.locales)
         self.availability = Availability(calendars, self.addresses, common.people)
@@ -146,6 +144,10 @@ class Scheduling:
         return ORGANIZER not in item.notes or await self._organizes(view, item.content, {})
 
     async def prepare(self, change: Change) -> None:
+        await self._prepare_messages(change)
+        await self._notes.prepare(change)
+
+    async def _prepare_messages(self, change: Change) -> None:
         view, notes = change.view, change.notes
         for key in (TAG, UNTOUCHED, UNPROVEN):
             notes.pop(key, None)
@@ -187,8 +189,7 @@ class Scheduling:
             await self._common.jobs.expect_change(SENDING, view.owner)
 
     async def follow(self, change: Change) -> None:
-        if change.old and (key := change.old.notes.get(AUDIENCE_KEY)):
-            await self._common.offered(SharedDocuments).audience_changed(audience_name(key))
+        await self._notes.follow(change)
         content = change.new or (change.old and change.old.content)
         if not change.operations or not content:
             return

@@ -48,6 +48,8 @@ class CalendarFolder(Folder):
         self.may_write = view.can_write
         self.may_configure = True  # For the calendar of somebody else, the settings are personal.
         self.schedules = True
+        # The calendar and name of the object that this request moves here from the same owner.
+        self.moved_from: tuple[CalendarView[Edit], str] | None = None
 
     async def objects(self, names: Sequence[str]) -> list[Item]:
         return await self.view.get_many(names)
@@ -66,7 +68,11 @@ class CalendarFolder(Folder):
     async def put(self, name: str, data: bytes, etag: str | None) -> Item:
         spare_uid = etag_of(f"{self.owner}/{self.view.collection.id}/{name}".encode())
         content = await read_sent(self.view.environment, data, spare_uid)
-        return await self.view.require(Edit).put(name, content, etag, schedules=self.schedules)
+        view, moved = self.view.require(Edit), None
+        if self.moved_from:
+            origin, old_name = self.moved_from
+            moved = next(iter(await origin.stored().objects([old_name])), None)
+        return await view.put(name, content, etag, schedules=self.schedules, moved=moved)
 
     async def delete(self, name: str, etag: str | None) -> None:
         await self.view.require(Edit).delete(name, etag, schedules=self.schedules)

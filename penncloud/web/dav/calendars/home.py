@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Any, Final
 
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.rights import NotAllowed
+from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.ical.objects import (
     NotOneObject,
     UnsupportedComponent,
@@ -255,6 +255,8 @@ class CalendarHome(Home[Folder]):
             raise NotAllowed("this event is private")
         # For the attendees, nothing changes when the organizer files an event elsewhere.
         origin.schedules = destination.schedules = origin.owner != destination.owner
+        if source.stored and origin.owner == destination.owner:
+            destination.moved_from = origin.view.require(Edit), source.stored.name
 
 
 def mount_calendars(app: Application, context: WebContext) -> None:
