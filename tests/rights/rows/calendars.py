@@ -186,6 +186,10 @@ EVENTS = [
         f"POST {PAGE}/move/$event etag=$etag&start=2023-11-16T10:00&end=2023-11-16T11:00", EDIT
     ),
     changes(f"POST {PAGE}/notes/$event", EDIT),
+    sees(
+        f'POST /chat/previews {{"links": ["({PAGE}/events/$event|/calendar/event?uid=$uid)"]}}',
+        READ,
+    ),
     changes(f"POST {PAGE}/delete/$event etag=$etag", EDIT),
     changes(f'PATCH {API}/events/$event(|?move_to=default) {{"title": "New"}}', EDIT),
     changes(f"DELETE ({API}/events|{DAV})/$event", EDIT),

@@ -2,6 +2,7 @@
 
 from attrs import evolve
 
+from tests.rights.rows import calendars, chat
 from tests.rights.rows.files import LEFT, OWN, SHARED, SINGLE, TEAM
 from tests.rights.table import EDIT, HOLD, LINK, NOBODY, READ, VISIT, Section, changes, does, sees
 
@@ -23,12 +24,22 @@ def build(world):
         for role in sorted(thing.rights[VISIT]):
             link = world.send(thing.holder if role == LINK else role, request, thing)
             world.define(thing, role, my_link_to_edit=link.json["id"])
+    event = calendars.event("minuted").replace("202311", "202309")
+    world.make(calendars.GROUP, f"PUT {calendars.DAV}/minuted.ics {event}")
+    for thing, request in (
+        (chat.PRIVATE, f"POST {chat.PAGE}/document id=1&title=Minutes"),
+        (calendars.GROUP, f"POST {calendars.PAGE}/notes/minuted.ics"),
+    ):
+        _define(world, thing, world.make(thing, request).find(r"/file/edit\?id=(\w+/\w+)"))
 
 
 def _open(world, thing, path, name):
     folder = world.make(thing, f"GET /files/{path}/").find(r'data-folder="([^"]+)"')
     picker = world.make(thing, f"GET /file/picker?folder={folder}")
-    address = picker.find(rf'data-name="{name}" data-url="/f/([^"]+)"')
+    _define(world, thing, picker.find(rf'data-name="{name}" data-url="/f/([^"]+)"'))
+
+
+def _define(world, thing, address):
     page = world.make(thing, f"GET /file/edit?id={address}")
     world.define(thing, edited_address=address, edited=page.find('data-document="(.+?)"'))
     world.define(thing, pasted=world.make(thing, f"POST {URL}/picture $png$secret").json["path"])
@@ -65,8 +76,15 @@ GUESTS = [
 ]
 # A disabled owner can send no request for `then`.
 OF_DISABLED = [evolve(each, then="") for each in USERS + GUESTS if each.then != _NEWS]
+# The documents of a channel and the notes of an event are only for those who can edit there.
+OF_AUDIENCE = [
+    sees("GET /file/edit?id=$edited_address", EDIT, shows="data-document"),
+    _types("", EDIT),
+    sees(f"GET {URL}/picture?path=$pasted", EDIT),
+]
 
 SECTIONS = [
+    Section("audience", (chat.PRIVATE, calendars.GROUP), "files", OF_AUDIENCE),
     Section("editor", (OWN, SHARED, TEAM), "files", [*USERS, does(BESIDE, READ)]),
     Section("editor", [SINGLE], "files", [*USERS, does(BESIDE, HOLD)]),
     Section("guests", (OWN, TEAM), "files", GUESTS),

@@ -201,6 +201,7 @@ PAGES = [
     changes("POST /files/tus", EDIT, TUS_NEW),
     sees("GET (/file/picker|/mail/files)?folder=$folder(|&q=$word)", READ),
     does("GET (/f/$address|/files/elsewhere?id=$address)", READ),
+    sees('POST /chat/previews {"links": ["/f/$address"]}', READ, shows="a.txt"),
     does(f"POST /file/(star|unstar) {ITEM}", READ),
     does('POST /chat/c/general/attachments/copy {"path": "$folder/a.txt"}', READ),
     does(f"POST /mail/save multipart token={'a' * 32}&cloud=$folder/a.txt", READ),
