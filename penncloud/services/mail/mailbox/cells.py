@@ -233,9 +233,6 @@ MESSAGE_FLAGS: Final = _views(
 BY_POSITION: Final = _views(
     "dated/FOLDER/POSITION", _MESSAGE, "a message by its `position_of`", key=(TEXT, TEXT)
 )
-FLAGS_BY_POSITION: Final = Layout().columns(
-    "dated/FOLDER/POSITION", _FLAGS, "only its flags", key=(TEXT, TEXT)
-)
 ALL_COUNTERS: Final = _views("folders/FOLDER/NAME", COUNTER, "any counter", key=(TEXT, TEXT))
 
 
