@@ -25,6 +25,7 @@ from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import exported_files, hand_over, remove_personal
 from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
+from penncloud.services.calendars.preferences import exported_preferences
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.scheduling.dispatch import SENDING
@@ -90,8 +91,11 @@ class CalendarsFeature(Feature):
         else:
             await self.sharing.end_own_shares(group, user)
 
-    def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        return exported_files(self.calendars, owner)
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        async for file in exported_files(self.calendars, owner):
+            yield file
+        if preferences := await exported_preferences(self.calendars, owner):
+            yield preferences
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

@@ -13,6 +13,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES
@@ -38,6 +39,13 @@ class Preferences(msgspec.Struct, frozen=True, omit_defaults=True):
 async def preferences_of(calendars: Calendars, user: str) -> Preferences:
     stored = (await calendars.open(user)).properties.get(_PREFERENCES, "{}")
     return msgspec.json.decode(stored, type=Preferences)
+
+
+async def exported_preferences(calendars: Calendars, owner: str) -> ExportedFile | None:
+    chosen = await preferences_of(calendars, owner)
+    if chosen == Preferences():
+        return None
+    return json_file("preferences.json", msgspec.structs.asdict(chosen))
 
 
 async def set_preferences(calendars: Calendars, user: str, chosen: Preferences) -> None:
