@@ -399,14 +399,8 @@ class Grants:
         live = None if old[0] is None or old[0].terms.has_expired(grant.created) else old[0]
         if live and live.can_edit == can_edit and live.terms != grant.terms:
             grant = msgspec.structs.replace(grant, created=live.created)
-        if old[0] is None and len(await self.given(feature, owner)) >= MAX_GRANTS:
-            raise CannotGrant(
-                trn(
-                    "at most {count} share is possible",
-                    "at most {count} shares are possible",
-                    MAX_GRANTS,
-                )
-            )
+        if old[0] is None:
+            await self._check_number(feature, owner)
         await self._put(feature, grant, had_limits=_stored_name(grant) in limits)
         if replaces:
             await self.revoke(feature, owner, replaces, grantee)
@@ -416,14 +410,7 @@ class Grants:
         self, feature: str, owner: str, item: str, audience: str, label: str
     ) -> None:
         """Let an audience edit an item. Raises CannotGrant."""
-        if len(await self.given(feature, owner)) >= MAX_GRANTS:
-            raise CannotGrant(
-                trn(
-                    "at most {count} share is possible",
-                    "at most {count} shares are possible",
-                    MAX_GRANTS,
-                )
-            )
+        await self._check_number(feature, owner)
         now, terms = self._environment.now(), Terms(label=label)
         await self._put(
             feature, Grant(now, True, owner, item, AUDIENCE, True, terms=terms, audience=audience)
@@ -520,6 +507,16 @@ class Grants:
     def watched_rows(self, feature: str, owner: str) -> tuple[bytes, ...]:
         """Return the rows that change when a grant of an owner or a membership ends."""
         return self._open(feature, owner)[0].name, GROUP_ROW.row()
+
+    async def _check_number(self, feature: str, owner: str) -> None:
+        if len(await self.given(feature, owner)) >= MAX_GRANTS:
+            raise CannotGrant(
+                trn(
+                    "at most {count} share is possible",
+                    "at most {count} shares are possible",
+                    MAX_GRANTS,
+                )
+            )
 
     def _is_switched_off(self, feature: str, group: Group | None) -> bool:
         switch = next(each.group_switch for each in self._features if each.name == feature)
