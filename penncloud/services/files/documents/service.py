@@ -17,7 +17,7 @@ from penncloud.services.files.documents.comments.people import readers_among
 from penncloud.services.files.documents.comments.rows import Author
 from penncloud.services.files.documents.comments.threads import Commenter
 from penncloud.services.files.documents.following import follow
-from penncloud.services.files.documents.renewal import delete_unused, renew
+from penncloud.services.files.documents.renewal import KEPT_S, delete_unused, renew
 from penncloud.services.files.documents.replica import Replica
 from penncloud.services.files.documents.rows import (
     DOCUMENT_ROWS,
@@ -122,6 +122,7 @@ class Documents:
         )
         operations = [HEAD.if_missing(), HEAD.put(head), LAST.put(at), *puts]
         await self.row(mark.document_id).mutate(operations)
+        await self.trees.storage.common.jobs.report_change(SAVING, mark.document_id)
 
     @retry_on_conflict
     async def save(self, document_id: str) -> Replica:
@@ -138,11 +139,19 @@ class Documents:
         return replica
 
     async def look_after(self, document_id: str) -> float | None:
-        """Run the job `SAVING`."""
+        """Run the job `SAVING`.
+
+        Version 0.4 deletes an owner with all marks, and then only this job leads to the document. So it
+        runs once more `KEPT_S` after the creation or the last save, when an upgrade is long over.
+        """
         row, environment = self.row(document_id), self.trees.environment
         slot, last = await row.read_many((HEAD, LAST))
         head, now = slot.value, environment.now()
         if head is None:
+            return None
+        if await self._is_orphan(row, head):
+            await row.delete_all_but(HEAD)  # After a crash, the next run needs the head.
+            await self.delete(document_id)
             return None
         idle_s = now - head.saved_at
         if last.value != head.position:
@@ -154,21 +163,17 @@ class Documents:
             return head.saved_at + IDLE_S
         if head.snapshot.overhead_bytes > IDLE_OVERHEAD_BYTES:
             await renew(environment, (await Replica.load(environment, row)).cut())
-        return await delete_unused(row, now)
+        last_run = head.saved_at + KEPT_S
+        return await delete_unused(row, now) or (last_run if last_run > now else None)
+
+    async def _is_orphan(self, row: Row, head: Head) -> bool:
+        columns = MARKS[head.file_id], MOVES[head.file_id]
+        slots = await self.trees.tree(head.owner).row.read_many(columns)
+        return not any(slots) and head == await row.get(HEAD)
 
     async def _try_to_save(self, document_id: str) -> bool:
         """Return False if the edits have to wait: for space, or for their file to leave the trash."""
         try:
             return not (await self.save(document_id)).head.lacks_space
-        except (NotEditable, QuotaExceeded):
-            return False
-        except NoSuchEntry:
-            head = await self.row(document_id).get(HEAD)
-            # Version 0.4 deletes an owner with all marks, so no cleanup finds this document.
-            if (
-                head
-                and not await self.trees.tree(head.owner).exists()
-                and head == await self.row(document_id).get(HEAD)
-            ):
-                await self.delete(document_id)
+        except (NotEditable, QuotaExceeded, NoSuchEntry):
             return False

@@ -4,6 +4,8 @@ from itertools import count
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.files.documents.renewal import KEPT_S
+from penncloud.services.files.documents.rows import SAVING
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.files.tree.rows import CLEANUP
@@ -196,6 +198,31 @@ class DeletionTests(LifecycleCase):
         self.do(self.cloud.files.as_owner("ann").writable_row().delete_all())
         self.run_cleanup()
         self.assertEqual(self.traces(), set())
+
+    def test_idle_document_goes_if_an_older_server_has_deleted_the_owner(self):
+        for is_name_used_again in (False, True):
+            self.setUp()
+            self.run_cleanup()
+            self.do(self.cloud.files.as_owner("ann").writable_row().delete_all())
+            if is_name_used_again:
+                self.do(self.cloud.files.home("ann").create_folder(ROOT, "New"))
+            self.run_jobs_after(KEPT_S)
+            self.assertEqual(self.traces(), set())
+
+    def test_document_goes_if_an_older_server_has_moved_its_file(self):
+        bob = self.cloud.files.home("bob")
+        item = Item(self.lookup("bob", "Lab").id, "a.md")
+        self.do(bob.copy(item, ROOT))
+        self.do(bob.delete([item]))
+        self.run_jobs_after(KEPT_S + 1)
+        self.run_cleanup()
+        self.assertEqual(self.traces(), set())
+
+    def test_idle_document_with_a_file_stays_without_a_job(self):
+        head = self.head()
+        self.run_jobs_after(KEPT_S)
+        self.assertEqual(self.head(), head)
+        self.assertIsNone(self.do(self.cloud.jobs.find(SAVING, self.document_id)))
 
     def test_heir_gets_the_document_despite_a_crash(self):
         for writes in count():
