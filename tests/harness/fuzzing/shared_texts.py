@@ -4,7 +4,7 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 from twisted.internet.defer import execute
-from twisted.trial.unittest import SynchronousTestCase
+from twisted.internet.task import Clock
 
 from penncloud.services.files.documents.differences import Replacement
 from penncloud.services.files.documents.shared_text import SharedText
@@ -12,8 +12,19 @@ from penncloud.services.files.documents.updates import BadUpdate
 
 SERVER = 77
 TEXT = "añ😀b\n日本 c"
-_ENVIRONMENT = SimpleNamespace(entropy=SERVER.to_bytes, run_in_thread=execute)
+_ENVIRONMENT = SimpleNamespace(
+    entropy=SERVER.to_bytes, run_in_thread=execute, reactor=Clock(), give_way=None
+)
 _SEPARATOR = b"||"
+
+
+def result_of(coroutine):
+    """Run a method of a text. None of them waits, because the clock stands still."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("the coroutine waits")
 
 
 def new_text(text=TEXT):
@@ -22,8 +33,10 @@ def new_text(text=TEXT):
 
 
 def reloaded(text):
-    environment = SimpleNamespace(entropy=(text.client + 1000).to_bytes, run_in_thread=execute)
-    return SynchronousTestCase().successResultOf(SharedText.of_state(environment, text.state()))
+    environment = SimpleNamespace(
+        entropy=(text.client + 1000).to_bytes, run_in_thread=execute, reactor=Clock(), give_way=None
+    )
+    return result_of(SharedText.of_state(environment, text.state()))
 
 
 def _numbers(*values):
@@ -66,7 +79,7 @@ def document_updates(given):
     text = new_text()
     for part in given.split(_SEPARATOR):
         with suppress(BadUpdate):
-            text.accept(part)
+            result_of(text.accept(part))
         text.state(part)
     again = reloaded(text)
     # The place of text with impossible neighbours depends on the order in which it is loaded.

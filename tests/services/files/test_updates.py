@@ -18,6 +18,7 @@ from tests.harness.fuzzing.shared_texts import (
     insertion,
     new_text,
     reloaded,
+    result_of,
     update,
 )
 from tests.long import IS_LONG
@@ -63,7 +64,7 @@ class YjsTests(SynchronousTestCase):
         for run in yjs("edit", [{"seed": x, "state": new_text().state().hex()} for x in SEEDS]):
             text = new_text()
             for number, each in enumerate(run["updates"]):
-                text.accept(bytes.fromhex(each))
+                result_of(text.accept(bytes.fromhex(each)))
                 text = text if number % 7 else reloaded(text)
             self.assertEqual((str(text), str(reloaded(text))), (run["text"], run["text"]))
 
@@ -88,8 +89,8 @@ class YjsTests(SynchronousTestCase):
             for _ in range(100):
                 data = chance.choice((forged, forged, damaged))(chance)
                 with contextlib.suppress(BadUpdate):
-                    chance.choice(servers).accept(data)
-                    if text.fits(data):
+                    result_of(chance.choice(servers).accept(data))
+                    if result_of(text.fits(data)):
                         text.apply(data)
                         logs[-1].append(data.hex())
             texts.append(text)
@@ -115,18 +116,20 @@ class CheckTests(SynchronousTestCase):
             ("too large", update((1, 0), chain)),
         ):
             text = new_text()
-            self.assertIn(cause, str(self.assertRaises(BadUpdate, text.accept, data)))
+            self.assertIn(cause, str(self.assertRaises(BadUpdate, result_of, text.accept(data))))
             self.assertEqual(text.state(), new_text().state())
 
     def test_other_text_for_known_ids_does_not_block_edits_there(self):
         text = new_text()
-        text.accept(update((SERVER, 0), [insertion("😀")]))
-        text.accept(update(deletions={SERVER: [(0, 1)]}))
+        result_of(text.accept(update((SERVER, 0), [insertion("😀")])))
+        result_of(text.accept(update(deletions={SERVER: [(0, 1)]})))
         self.assertEqual(str(text), TEXT[1:])
 
     def test_many_deletions_begin_with_a_sample(self):
         data = update((1, 0), [insertion("x")], {SERVER: [(2 * x, 1) for x in range(10_000)]})
         text, whole = new_text("ab" * 10_000), new_text("ab" * 10_000)
-        text.accept(in_steps(data)[0])
-        whole.accept(data)
-        self.assertEqual((str(text).count("a"), str(whole)), (9900, "x" + "b" * 10_000))
+        for step in in_steps(data)[:11]:
+            text.apply(step)
+        result_of(whole.accept(data))
+        self.assertEqual([len(x) for x in str(text).split("bb")[1:-1]], [197] * 98)
+        self.assertEqual(str(whole), "x" + "b" * 10_000)

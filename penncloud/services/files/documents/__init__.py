@@ -12,5 +12,6 @@ process can append to the log and write the file. See docs/decisions/documents.m
 - `following`, `unsaved`: moves to another owner; the text for exports and restores
 - `relative_paths`, `pasted_pictures`: the files that a text names
 - `access`: who may read and edit
-- `rooms`, `room`, `participants`, `presence`, `save_times`, `messages`: the open editors of a process
+- `rooms`, `room`, `participants`, `presence`, `messages`: the open editors of a process
+- `save_times`, `time_shares`: when a room writes the file, and whose updates have to wait
 """

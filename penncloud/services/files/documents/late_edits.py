@@ -53,16 +53,12 @@ class LateEdits:
     _replica: Replica
     _kept: _Generation | None = None
 
-    @property
-    def cpu_s(self) -> float:
-        return self._kept.text.cpu_s if self._kept else 0.0
-
     async def merge(self, generation: str, change: Change) -> None:
         """Raises BadUpdate, and the errors of `Replica`."""
         old, replica = await self._read(generation), self._replica
         await replica.catch_up()
         before = str(old.text)
-        first_id = old.text.accept(change.update)
+        first_id = await old.text.accept(change.update)
         texts = before, str(old.text), str(replica.text)
         update = replica.text.replace(await self._environment.run_in_thread(rebase, *texts))
         count = _COUNTS[old.snapshot_id]
@@ -86,7 +82,7 @@ class LateEdits:
             text = await read_snapshot(self._environment, row, snapshot)
             old = self._kept = _Generation(snapshot.id, text)
         async for each in row.scan(_UPDATES.under(snapshot.id).after(old.count)):
-            old.text.apply(each.value)
+            await old.text.apply_paced(each.value)
             old.count, old.size_bytes = each.key, old.size_bytes + each.size + _CELL_BYTES
         if old.size_bytes > MAX_UNSAVED_BYTES or old.text.cpu_s > 2 * MAX_CPU_S:
             raise TooOld

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Protocol
 
 from attrs import define
+from twisted.internet.defer import Deferred
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import RowCache
@@ -56,6 +59,7 @@ class Participants:
         self._environment = documents.trees.environment
         self._cache = cache
         self._all: dict[Participant, None] = {}
+        self._is_rechecking = False
 
     def __iter__(self) -> Iterator[Participant]:
         return iter(list(self._all))
@@ -82,14 +86,38 @@ class Participants:
             if isinstance(guest := each.document.visitor, Guest):
                 reads[guest, address] = partial(self._can_edit, guest, address)
         found = dict(zip(reads, await self._cache.get_many(reads), strict=True))
-        file, now_s = found[address], self._environment.reactor.seconds()
+        file = found[address]
         stamps = ((x, (file.stamp, found.get((x.document.visitor, address)))) for x in checked)
-        due = [(x, stamp) for x, stamp in stamps if stamp != x.stamp or x.recheck_s <= now_s]
+        due = [(x, stamp) for x, stamp in stamps if stamp != x.stamp]
         await gather_limited(_CHECKED_AT_ONCE, (self._open_again(*each) for each in due))
         for each in checked:
             if each.login is not None:
                 await each.login.is_valid()  # It ends the connection otherwise.
         return [each for each in checked if each in self._all], file
+
+    def recheck(self, changed: Callable[[], None]) -> None:
+        """Look for changes that leave the stamp as it is. Call `changed` if `check` has to follow.
+
+        It takes dozens of reads for each editor, so it runs beside the rounds.
+        """
+        now_s = self._environment.reactor.seconds()
+        due = [each for each in self if each.stamp and each.recheck_s <= now_s]
+        if due and not self._is_rechecking:
+            Deferred.fromCoroutine(self._recheck_all(due, changed))
+
+    async def _recheck_all(self, due: list[Participant], changed: Callable[[], None]) -> None:
+        self._is_rechecking = True
+        try:
+            await gather_limited(_CHECKED_AT_ONCE, (self._recheck(x, changed) for x in due))
+        finally:
+            self._is_rechecking = False
+
+    async def _recheck(self, participant: Participant, changed: Callable[[], None]) -> None:
+        with suppress(PennCloudError):
+            if _access(await self._open(participant)) == _access(participant.document):
+                return
+        participant.stamp = None
+        changed()
 
     async def _can_edit(self, guest: Guest, address: Address) -> bool | None:
         try:
@@ -98,12 +126,20 @@ class Participants:
             return None
 
     async def _open_again(self, participant: Participant, stamp: Hashable) -> None:
-        old, environment = participant.document, self._environment
-        if participant.login is not None:
-            participant.login.check_again()
         try:
-            participant.document = await self._documents.open(old.visitor, old.id)
+            participant.document = await self._open(participant)
         except FilesError as error:
             participant.connection.end(message_of(error))
+        participant.stamp = stamp
+
+    async def _open(self, participant: Participant) -> Document[Read]:
+        old, environment = participant.document, self._environment
         pause_s = RECHECK_S * environment.random.uniform(0.5, 1)
-        participant.stamp, participant.recheck_s = stamp, environment.reactor.seconds() + pause_s
+        participant.recheck_s = environment.reactor.seconds() + pause_s
+        if participant.login is not None:
+            participant.login.check_again()
+        return await self._documents.open(old.visitor, old.id)
+
+
+def _access(document: Document[Read]) -> Hashable:
+    return document.address, document.file.folder, document.file.name, document.can_edit

@@ -23,6 +23,8 @@ from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 MAX_UNSAVED_BYTES: Final = 512 * 1024
 MAX_OVERHEAD_BYTES: Final = 256 * 1024
 MAX_CPU_S: Final = 3.0
+# A snapshot is loaded with one call of the library, which cannot give way.
+_MAX_LOAD_S: Final = 0.5
 
 
 class NoSuchDocument(NoSuchEntry):
@@ -98,7 +100,8 @@ class Replica:
     @property
     def is_full(self) -> bool:
         is_worn = self.head.snapshot.overhead_bytes > MAX_OVERHEAD_BYTES
-        return is_worn or self.text.cpu_s > MAX_CPU_S or self._unsaved_bytes > MAX_UNSAVED_BYTES
+        is_slow = self.text.cpu_s > MAX_CPU_S or self.text.load_s > _MAX_LOAD_S
+        return is_worn or is_slow or self._unsaved_bytes > MAX_UNSAVED_BYTES
 
     def take_news(self) -> list[bytes]:
         """Return the updates that were stored since the last call."""
@@ -126,7 +129,8 @@ class Replica:
             async for entry in paced(self._environment, page):
                 if entry.key != self.position + 1:
                     raise Conflict(0, None)
-                self._add([self._apply(change) for change in entry.value])
+                changes = paced(self._environment, entry.value)
+                self._add([await self._apply(change) async for change in changes])
             if not page.more:
                 self._set_head(head, loaded[HEAD].version)
                 return loaded
@@ -149,7 +153,7 @@ class Replica:
             self._early.clear()
             self._add(changes)
 
-    def _apply(self, change: Change) -> Change:
+    async def _apply(self, change: Change) -> Change:
         """Apply a change of the log, and return it as it counts.
 
         A faulty editor can send two servers different texts with the same ids. Then the first in the log
@@ -161,9 +165,9 @@ class Replica:
         client = inserting_client(change.update) if self._early else None
         if client is not None and client in self._early.values():
             raise Conflict(0, None)
-        if not self.text.fits(change.update):
+        if not await self.text.fits(change.update):
             return replace(change, update=EMPTY_UPDATE)
-        self.text.apply(change.update)
+        await self.text.apply_paced(change.update)
         return change
 
     def _add(self, changes: Sequence[Change]) -> None:

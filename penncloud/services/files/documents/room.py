@@ -34,6 +34,7 @@ from penncloud.services.files.documents.save_times import SaveTimes
 from penncloud.services.files.documents.saving import Saver
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.shared_text import TextSpoiled
+from penncloud.services.files.documents.time_shares import TimeShares
 from penncloud.services.files.documents.updates import BadUpdate
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
 from penncloud.store.table import Conflict, Subscription
@@ -47,16 +48,19 @@ _CROWD_ROUND_S: Final = 0.075
 # Larger updates are stored one at a time.
 _BATCH_BYTES: Final = 100_000
 _MIN_GENERATION_S: Final = 60.0
-_SLOW_S: Final = 0.25
-_REST_FACTOR: Final = 4
+# Merging a late edit waits for the store, which does not count against its sender.
+_MERGE_S: Final = 0.25
 _STORED: Final = encode(messages.Stored())
 
 _log = Logger()
 
 
 class Room:
-    def __init__(self, documents: Documents, document_id: str, participants: Participants) -> None:
+    def __init__(
+        self, documents: Documents, document_id: str, participants: Participants, shares: TimeShares
+    ) -> None:
         self.participants = participants
+        self._shares = shares
         self._id = document_id
         self._documents = documents
         self._trees = documents.trees
@@ -133,6 +137,7 @@ class Room:
             etag = await self._exchange(replica, late_edits)
             self._is_saved = replica.is_saved
             self._save_if_due(replica, etag)
+            self.participants.recheck(self.wake)
             if self._presence.due_s <= self._clock.seconds():
                 await self._presence.store(replica)
             round_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
@@ -153,13 +158,8 @@ class Room:
             await jobs.report_change(SAVING, self._id)
         loaded, allowed, etag = await self._read(replica)
         if waiting and not replica.is_full:
-            reads, cpu_s = replica.reads, replica.text.cpu_s + late_edits.cpu_s
-            try:
-                await self._store(
-                    {x: waiting[x] for x in allowed if x in waiting}, replica, late_edits
-                )
-            finally:
-                await self._rest_after(replica.text.cpu_s + late_edits.cpu_s - cpu_s)
+            reads = replica.reads
+            await self._store({x: waiting[x] for x in allowed if x in waiting}, replica, late_edits)
             await jobs.report_change(SAVING, self._id)  # The first run may have begun meanwhile.
             if replica.has_gap or replica.reads != reads:
                 loaded, allowed, etag = await self._read(replica)
@@ -173,11 +173,6 @@ class Room:
         await self._trees.table.poll_watches()  # for the ends of logins
         allowed, file = await self.participants.check(replica.head.address)
         return loaded, [each for each in allowed if each in early], file.etag
-
-    async def _rest_after(self, cpu_s: float) -> None:
-        """Pause the room after slow updates, so that the process can serve other clients."""
-        if cpu_s > _SLOW_S:
-            await self._wait(self._clock.seconds() + _REST_FACTOR * cpu_s, is_pause=True)
 
     async def _wait(self, until_s: float, *, is_pause: bool = False) -> None:
         """Wait for a time or for `wake`. That ends a pause only when everybody has left."""
@@ -206,12 +201,14 @@ class Room:
         batch: dict[Participant, Change] = {}
         async for sender, update in paced(self._environment, updates.items()):
             size_bytes = len(update.update) + sum(len(each.update) for each in batch.values())
-            if update.generation != replica.head.generation or size_bytes > _BATCH_BYTES:
+            is_late = update.generation != replica.head.generation
+            if is_late or size_bytes > _BATCH_BYTES:
                 await self._append(replica, batch)
-            if not replica.is_full and (
-                change := await _accept(sender, update, replica, late_edits)
-            ):
-                batch[sender] = change
+            if replica.is_full or self._shares.must_wait(sender.document.visitor):
+                continue
+            with self._shares.spending(sender.document.visitor, _MERGE_S if is_late else 0.0):
+                if change := await _accept(sender, update, replica, late_edits):
+                    batch[sender] = change
         await self._append(replica, batch)
 
     async def _append(self, replica: Replica, batch: dict[Participant, Change]) -> None:
@@ -292,7 +289,7 @@ async def _accept(
     try:
         change = Change(sender.document.require(Edit).visitor.author, update.update)
         if update.generation == replica.head.generation:
-            replica.text.accept(change.update)
+            await replica.text.accept(change.update)
             return change
         await late_edits.merge(update.generation, change)
         _answer(sender, _STORED)

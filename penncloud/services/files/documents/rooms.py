@@ -16,6 +16,7 @@ from penncloud.services.files.documents.access import Visitor
 from penncloud.services.files.documents.participants import Participant, Participants
 from penncloud.services.files.documents.room import Room
 from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.documents.time_shares import TimeShares
 from penncloud.services.files.tree.entries import FilesError
 
 MAX_ROOMS: Final = 500
@@ -39,6 +40,7 @@ class Rooms:
         self._rights: RowCache[Hashable, Any] = RowCache(
             trees.table, _CACHE_BYTES, trees.environment.now
         )
+        self._shares = TimeShares(trees.environment.reactor.seconds)
         self._rooms: dict[str, Room] = {}
         self._opened: dict[Visitor, Counter[str]] = {}
         self._joined: dict[Participant, Room] = {}
@@ -55,7 +57,7 @@ class Rooms:
         if running is not None and len(running.participants) >= MAX_PER_ROOM:
             raise TooManyEditors(tr("too many people have this document open"))
         room = running or Room(
-            self._documents, document_id, Participants(self._documents, self._rights)
+            self._documents, document_id, Participants(self._documents, self._rights), self._shares
         )
         self._opened[visitor], self._joined[participant] = opened, room
         room.participants.add(participant)

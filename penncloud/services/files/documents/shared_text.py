@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
 from itertools import accumulate
 from time import thread_time
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Size, tr
+from penncloud.platform.long_work import paced
 from penncloud.services.files.documents.differences import Replacement, limited
 from penncloud.services.files.documents.updates import (
     EMPTY_UPDATE,
@@ -20,13 +22,17 @@ from penncloud.services.files.documents.updates import (
     deleted_among,
     encode_insertion,
     in_steps,
-    insertion_steps,
+    inserting_client,
     read_clocks,
 )
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 
 # An insertion takes time for each piece between its two neighbours, and only the library knows their order.
 MAX_UPDATE_CPU_S: Final = 1.0
+# Larger updates are parsed in a thread.
+_SMALL_UPDATE_BYTES: Final = 4096
+
+_T = TypeVar("_T")
 
 
 class TextSpoiled(BadUpdate):
@@ -39,12 +45,14 @@ class TooLong(TextSpoiled):
 
 
 class SharedText:
-    """A text whose lines end with a line feed. Use it only in the thread that has created it."""
+    """A text whose lines end with a line feed. Call one method at a time, in one thread."""
 
     def __init__(self, environment: Environment, text: str = "") -> None:
         import pycrdt  # Most processes never need it.
 
         self.cpu_s = 0.0  # that its updates have taken. Loading its state can take as long.
+        self.load_s = 0.0
+        self._environment = environment
         self.client = int.from_bytes(environment.entropy(4))
         self._document: pycrdt.Doc[Any] = pycrdt.Doc(client_id=self.client)
         self._text = self._document.get(TEXT_NAME, type=pycrdt.Text)
@@ -58,6 +66,7 @@ class SharedText:
         """Return the text for a result of `state`."""
         text = cls(environment)
         text._integrate(state)
+        text.load_s = text.cpu_s
         if SURROGATE_PAIR.search(str(text)):
             await environment.run_in_thread(text._ids.add, state)
         text._ids.clocks = read_clocks(text.state_vector())
@@ -73,9 +82,9 @@ class SharedText:
     def state_vector(self) -> bytes:
         return self._document.get_state()
 
-    def fits(self, update: bytes) -> bool:
+    async def fits(self, update: bytes) -> bool:
         """Return whether an update that another copy has accepted can be applied to this one."""
-        return self._ids.fits(update)
+        return await self._parse(self._ids.fits, update)
 
     def apply(self, update: bytes) -> None:
         """Apply an update that some copy has accepted. Repeating it changes nothing."""
@@ -83,15 +92,22 @@ class SharedText:
             self._integrate(step)
         self._ids.add(update)
 
-    def accept(self, update: bytes) -> Id | None:
-        """Apply the update of an editor. Return its first new id, if any. Raises BadUpdate, TextSpoiled."""
-        first, size_bytes = self._ids.check(update), len(self._text)
-        latest_s = self.cpu_s + MAX_UPDATE_CPU_S
-        for step in insertion_steps(update):
-            self._integrate(step)
-            if self.cpu_s > latest_s:
+    async def apply_paced(self, update: bytes, max_cpu_s: float = math.inf) -> None:
+        """Like `apply`, but give way to other work. Raises TextSpoiled if insertions take too long."""
+        latest_s = self.cpu_s + max_cpu_s
+        async for step in paced(self._environment, await self.steps_of(update)):
+            if self.cpu_s > latest_s and inserting_client(step) is not None:
                 raise TextSpoiled(tr("this change is too large"))
-        self.apply(update)
+            self._integrate(step)
+        await self._parse(self._ids.add, update)
+
+    async def steps_of(self, update: bytes) -> list[bytes]:
+        return await self._parse(in_steps, update)
+
+    async def accept(self, update: bytes) -> Id | None:
+        """Apply the update of an editor. Return its first new id, if any. Raises BadUpdate, TextSpoiled."""
+        first, size_bytes = await self._parse(self._ids.check, update), len(self._text)
+        await self.apply_paced(update, MAX_UPDATE_CPU_S)
         self._check_growth(size_bytes)
         return first
 
@@ -113,6 +129,11 @@ class SharedText:
         self._ids.add(updates[-1])
         self._check_growth(size_bytes)
         return updates[-1]
+
+    async def _parse(self, parse: Callable[[bytes], _T], update: bytes) -> _T:
+        if len(update) <= _SMALL_UPDATE_BYTES:
+            return parse(update)
+        return await self._environment.run_in_thread(parse, update)
 
     def _integrate(self, update: bytes) -> None:
         began_s = thread_time()

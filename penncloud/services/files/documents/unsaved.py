@@ -75,6 +75,6 @@ async def _merge(environment: Environment, replica: Replica, position: int, text
     base = await read_snapshot(environment, replica.row, replica.head.snapshot)
     written = replica.cut().unsaved[: max(0, position - replica.head.position)]
     async for change in paced(environment, chain.from_iterable(written)):
-        base.apply(change.update)
+        await base.apply_paced(change.update)
     if str(base) != text:
         replica.text.apply(base.replace(await environment.run_in_thread(compare, str(base), text)))

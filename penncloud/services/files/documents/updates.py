@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from attrs import define, field
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.long_work import chunks
 from penncloud.services.files.tree.entries import FilesError
 
 TEXT_NAME: Final = "text"
@@ -31,11 +32,11 @@ _STRING: Final = 4
 _HAS_LEFT: Final = 0x80
 _HAS_RIGHT: Final = 0x40
 _MAX_NUMBER: Final = 2**53 - 1
-_STEP_INSERTIONS: Final = 20
+_STEP_INSERTIONS: Final = 4
 _MAX_CLOCK: Final = 2**30
 # To join two insertions, pycrdt copies their text, and it keeps all copies until the update ends.
 _MAX_COPIED_BYTES: Final = 32_000_000
-_FEW_DELETIONS: Final = 250
+_FEW_DELETIONS: Final = 10
 
 Id = tuple[int, int]
 _DAMAGED: Final = tr("this change is damaged")
@@ -219,19 +220,6 @@ def inserting_client(update: bytes) -> int | None:
     return reader.number() if reader.number() and reader.number() else None
 
 
-def insertion_steps(update: bytes) -> Iterator[bytes]:
-    """Split the insertions of a checked update into small updates. Yield all but the last."""
-    reader = _Reader(update)
-    if not reader.number():
-        return
-    count, (client, clock) = reader.number(), reader.id()
-    for _ in range((count - 1) // _STEP_INSERTIONS):
-        head, start = bytes(_numbers(1, _STEP_INSERTIONS, client, clock)), reader.at
-        for _ in range(_STEP_INSERTIONS):
-            clock += reader.insertion(client, clock).length
-        yield head + update[start : reader.at] + b"\0"
-
-
 def deleted_length(update: bytes, enough: int) -> int:
     """Return how many units a valid update deletes. It stops counting at `enough`."""
     if update.endswith(b"\0"):  # the number of clients with deletions; no length ends like this
@@ -246,25 +234,34 @@ def deleted_length(update: bytes, enough: int) -> int:
 
 
 def in_steps(update: bytes) -> list[bytes]:
-    """Return updates with the effect of a valid one, which pycrdt applies sooner.
+    """Split a valid update into updates that pycrdt applies quickly, with the same effect.
 
     For each deletion it copies the rest of the piece of text. A sample of them makes the pieces short.
     """
-    if len(update) < 2 * _FEW_DELETIONS:
+    reader, steps = _Reader(update), []
+    for _ in range(reader.number()):
+        count, (client, clock) = reader.number(), reader.id()
+        for some in chunks(range(count), _STEP_INSERTIONS):
+            head, start = bytes(_numbers(1, len(some), client, clock)), reader.at
+            for _ in some:
+                clock += reader.insertion(client, clock).length
+            steps.append(head + update[start : reader.at] + b"\0")
+    deletions = list(reader.deletions(_MAX_NUMBER))
+    if len(steps) <= 1 and len(deletions) <= _FEW_DELETIONS:
         return [update]
-    reader = _Reader(update)
-    for _ in reader.insertions(_MAX_NUMBER, _MAX_NUMBER):
-        pass
-    first, deletions = bytearray(update[: reader.at]), list(reader.deletions(_MAX_NUMBER))
-    if len(deletions) <= _FEW_DELETIONS:
-        return [update]
-    sample: dict[int, list[int]] = {}
-    for client, start, end in deletions[:: math.isqrt(len(deletions))]:
-        sample.setdefault(client, []).extend((start, end - start))
-    first.extend(_numbers(len(sample)))
-    for client, ranges in sample.items():
-        first.extend(_numbers(client, len(ranges) // 2, *ranges))
-    return [bytes(first), update]
+    size = max(_FEW_DELETIONS, math.isqrt(len(deletions)))
+    groups = *chunks(deletions[size::size], _FEW_DELETIONS), *chunks(deletions, size)
+    return [*steps, *map(_encode_deletions, groups)]
+
+
+def _encode_deletions(deletions: Iterable[tuple[int, int, int]]) -> bytes:
+    by_client: dict[int, list[int]] = {}
+    for client, start, end in deletions:
+        by_client.setdefault(client, []).extend((start, end - start))
+    update = bytearray(_numbers(0, len(by_client)))
+    for client, ranges in by_client.items():
+        update.extend(_numbers(client, len(ranges) // 2, *ranges))
+    return bytes(update)
 
 
 def read_clocks(state_vector: bytes) -> dict[int, int]:

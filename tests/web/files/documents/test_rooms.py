@@ -1,7 +1,13 @@
 """What the rounds of a room cost, and rooms that race with each other or with a sync client."""
 
+from itertools import count
+from types import SimpleNamespace
+
+from attrs import evolve
 from twisted.internet.task import deferLater
 
+from penncloud.services.files.documents import shared_text
+from penncloud.services.files.documents.participants import RECHECK_S
 from penncloud.services.files.documents.save_times import INTERVAL_S
 from penncloud.services.files.documents.shared_text import SharedText, TextSpoiled
 from penncloud.services.files.documents.updates import MAX_INSERTIONS
@@ -69,10 +75,69 @@ class RoomTests(DocumentCase):
         self.check_text(text, *editors, self.editor("ann"), self.editor("ann", frontend=1))
 
     def test_insertions_between_distant_neighbours_are_refused_before_they_take_long(self):
-        text, count = SharedText(self.cloud.environment), 100_000
+        text, pieces = SharedText(self.cloud.environment), 100_000
         text.apply(
-            update((9, 0), [insertion("x", right=(9, i - 1) if i else ()) for i in range(count)])
+            update((9, 0), [insertion("x", right=(9, i - 1) if i else ()) for i in range(pieces)])
         )
         distant = [insertion("y", right=(9, i)) for i in range(MAX_INSERTIONS)]
-        self.assertRaises(TextSpoiled, text.accept, update((10, 0), distant))
+        self.failureResultOf(text.accept(update((10, 0), distant)), TextSpoiled)
         self.assertLess(str(text).count("y"), MAX_INSERTIONS)
+
+    def test_keystroke_does_not_wait_for_the_regular_check_of_rights(self):
+        ann, bob = self.editor("ann"), self.editor("bob")
+        clock = self.servers.clock
+        slow = self.table.before(
+            READS, lambda x: deferLater(clock, RECHECK_S) if x.row == b"files/bob" else None
+        )
+        self.addCleanup(clock.advance, RECHECK_S)
+        self.addCleanup(slow.stop)
+        self.wait(RECHECK_S)
+        ann.type("three")
+        self.wait()
+        self.assertEqual(bob.text, ann.text)
+
+
+class SlowUpdateTests(DocumentCase):
+    scattered = update((9, 0), [insertion("x", right=(9, i - 1) if i else ()) for i in range(100)])
+
+    def slow_down(self, seconds):
+        """Let each call of the library take so much processor time."""
+        return self.patch(shared_text, "thread_time", count(step=seconds).__next__)
+
+    def test_large_update_gives_way_between_its_insertions_and_deletions(self):
+        lengths = []
+
+        async def give_way():
+            lengths.append(len(str(text)))
+
+        reactor = SimpleNamespace(seconds=count().__next__)
+        text = SharedText(evolve(self.cloud.environment, reactor=reactor, give_way=give_way))
+        for each in (self.scattered, update(deletions={9: [(2 * i, 1) for i in range(50)]})):
+            lengths.clear()
+            self.do(text.accept(each))
+            self.assertGreater(len(set(lengths)), 4)
+        self.assertEqual(str(text), "x" * 50)
+
+    def test_only_the_sender_waits_afterwards_also_in_other_documents(self):
+        ann, bob = self.editor("ann"), self.editor("bob")
+        other = self.editor("bob", document_id=self.open_page(f"ann/{self.put(b'', 'b.md').id}"))
+        slow = self.slow_down(0.4)
+        bob.unconfirmed.append((bob.generation, self.scattered))
+        self.wait(0.05)
+        slow.restore()
+        ann.type("a")
+        other.type("b")
+        self.wait(1)
+        self.assertEqual(bob.refusals, ["this change is too large"])
+        self.assertEqual((len(ann.unconfirmed), len(other.unconfirmed)), (0, 1))
+        self.wait(5)
+        self.assertEqual(other.unconfirmed, [])
+
+    def test_document_that_loads_slowly_is_renewed(self):
+        ann = self.editor("ann")
+        ann.disconnect()
+        slow = self.slow_down(1)
+        ann.connect()
+        slow.restore()
+        self.check_text("one\ntwo\n", ann)
+        self.assertEqual(len(self.head().retired), 1)

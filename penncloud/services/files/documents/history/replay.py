@@ -11,7 +11,6 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import Pace, paced
 from penncloud.services.files.documents.history.rows import AuthoredUpdate
 from penncloud.services.files.documents.shared_text import SharedText
-from penncloud.services.files.documents.updates import in_steps
 
 Kind = Literal["kept", "inserted", "deleted"]
 # Keystrokes are joined up to this size, so that there are few pieces and little copying.
@@ -33,11 +32,13 @@ async def replay(
     """Return the text after all updates, with the changes that follow the earlier ones."""
     text, pace = _ReplayedText(environment), Pace(environment)
     text.apply(base)
-    async for step in paced(environment, (x for _, update in earlier for x in in_steps(update))):
-        text.apply(step)
+    for _, update in earlier:
+        for step in await text.steps_of(update):
+            await pace.step()
+            text.apply(step)
     marked = _MarkedText(str(text).encode())
     for author, update in updates:
-        for step in in_steps(update):
+        for step in await text.steps_of(update):
             await pace.step()
             await marked.change(author, text.delta_of(step), pace)
     return [
