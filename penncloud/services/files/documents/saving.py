@@ -101,6 +101,21 @@ class Saver:
                 return False
         return True
 
+    async def merge_step(self, file: Entry) -> None:
+        """Bring the snapshot one step closer to a changed file, which can be in the trash.
+
+        Read the file after the cut. Raises NoSuchEntry, NotEditable, QuotaExceeded.
+        """
+        tree = self._trees.tree(self._cut.head.owner)
+        mark = await tree.row.get(MARKS[file.id])
+        if mark is None or DOCUMENT_ROWS.row(mark.document_id) != self._cut.row.name:
+            raise NoSuchDocument
+        with suppress(Conflict, Changed, NameTaken):
+            if mark.position > self._cut.head.position:
+                await self._complete_save(mark.position)
+            else:
+                await self._merge_file(tree, file)
+
     async def _save(self, file: Entry, marking: Sequence[SubOperation]) -> bool:
         cut = self._cut
         try:
@@ -145,7 +160,7 @@ class Saver:
             return
         text = await self._snapshot()
         async for change in paced(self._trees.environment, self._edits_through(position)):
-            text.apply(change.update)
+            await text.apply_paced(change.update)
         head = replace(self._cut.head, position=position, etag="")
         await self._advance(head, text.state(), str(text))
 
@@ -161,6 +176,7 @@ class Saver:
             stored = await read_text(tree, file)
         except NotEditable:
             if cut.text != base:
+                await tree.find_id(file.id)  # In the trash, the edits wait for their file.
                 await self._save_copy(file)
             raise
         head = replace(head, codec=stored.codec, byte_order_mark=stored.mark)

@@ -10,6 +10,7 @@ from penncloud.services.files.documents.history import recording
 from penncloud.services.files.documents.history.rows import INDEX, PARTS
 from penncloud.services.files.documents.history.states import PAUSE_S
 from penncloud.services.files.documents.history.thinning import MAX_STATES, MIN_BYTES
+from penncloud.services.files.tree.entries import ROOT, Item
 from tests.web.files.documents.case import DocumentCase
 
 FIRST = "one\ntwo\n"
@@ -261,9 +262,47 @@ class DeletionTests(HistoryCase):
     def test_a_text_that_was_replaced_by_no_text_does_not_return(self):
         self.put(b"\0\0\0\xff\x01")
         self.delete_versions()
-        self.assertEqual(self.versions(), [])
+        self.assertEqual((self.versions(), self.cells_with(b"two")), ([], []))
         self.put(b"new")
         self.assertEqual(self.changes(), ["new"])
+
+    def test_old_text_leaves_the_snapshot_of_a_file_that_was_just_emptied(self):
+        self.put(b"")
+        self.delete_versions()
+        self.assertEqual(self.cells_with(b"two"), [])
+
+    def delete_versions_in_trash(self, item):
+        """Return the cells that have the second line afterwards, and restore the item."""
+        [trash_id] = self.do(self.home.delete([item])).trash_ids
+        self.request("ann", "POST /file/storage/delete-versions")
+        cells = self.cells_with(b"two")
+        self.do(self.home.restore(trash_id))
+        return cells
+
+    def test_old_text_leaves_the_snapshot_of_a_file_in_the_trash(self):
+        for item in (Item(self.folder.id, "a.md"), Item(ROOT, "Lab")):
+            for content in (b"new", b"\0\0\0\xff\x01"):
+                self.overwrite(FIRST.encode())
+                self.put(content)
+                self.assertEqual(self.delete_versions_in_trash(item), [])
+                self.assertEqual(self.content(), content)
+
+    def test_unsaved_edits_of_a_file_in_the_trash_stay(self):
+        self.editor("ann").type("a")
+        self.wait()
+        self.put(b"one\n")
+        self.assertEqual(self.delete_versions_in_trash(Item(ROOT, "Lab")), [])
+        self.check_text("one\na", self.editor("ann"))
+
+    def test_unsaved_edits_of_a_file_that_is_no_text_become_a_copy(self):
+        self.editor("ann").type("a")
+        self.wait()
+        self.put(b"\0\0\0\xff\x01")
+        self.delete_versions_in_trash(Item(self.folder.id, "a.md"))
+        self.assertIsNone(self.entry("a (last edits).md"))
+        self.delete_versions()
+        self.assertEqual(self.content(self.entry("a (last edits).md")).decode(), FIRST + "a")
+        self.assertEqual(self.cells_with(b"two"), [])
 
     def test_a_deleted_document_gets_no_cell(self):
         row = self.cloud.documents.row(self.document_id)
