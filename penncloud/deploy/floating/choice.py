@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from math import inf
 
 from msgspec.structs import replace
 
+from penncloud.deploy.floating.orders import HOLD_S
 from penncloud.services.cluster.floating_address import MachineReport
 
 # The reports of the other running machines, by name.
@@ -17,6 +19,47 @@ def may_hold(own: MachineReport, others: Others) -> bool:
     return not own.is_deaf and not any(
         each.fitness > own.fitness for each in others.values() if not each.defect
     )
+
+
+class Claim:
+    """A machine's right to the address, which lasts for `HOLD_S` after the cloud has answered.
+
+    A holder also keeps it while all other machines tell it that they cannot take over. It is then not cut
+    off, and giving up would leave the address on no machine. A new election takes longer than an overloaded
+    cloud may work without a stall.
+    """
+
+    def __init__(self, now: float) -> None:
+        self.read_at = self._unable_at = now
+        # The other machines, also those that are down, or None while they are unknown.
+        self.peers: Collection[str] | None = None
+        self._kept_at = -inf
+        self._declined_at: dict[str, float] = {}
+
+    def can_take_over(self, own: MachineReport, others: Others, now: float) -> bool:
+        """Return what a standby tells the holder.
+
+        It notices a stall before the holder's time ends. Afterwards it waits until its keepalived is ready,
+        and the holder has had time to recover, too.
+        """
+        is_fit = not own.defect and may_hold(replace(own, is_deaf=False), others)
+        if not is_fit or now - self.read_at >= HOLD_S / 2:
+            self._unable_at = now
+        return now - self._unable_at >= HOLD_S
+
+    def note_standby(self, name: str, now: float, *, can_take_over: bool) -> None:
+        self._declined_at[name] = -inf if can_take_over else now
+
+    def decide(self, own: MachineReport, others: Others, now: float) -> tuple[bool, float]:
+        """Return `may_hold` and `age_s` for an order."""
+        if own.holds and self.peers is not None:
+            since = min(
+                (self._declined_at.get(x, -inf) for x in {*self.peers, *others}), default=now
+            )
+            self._kept_at = max(self._kept_at, since)
+            if now - since < HOLD_S:
+                others = {}
+        return may_hold(own, others), max(0.0, now - max(self.read_at, self._kept_at))
 
 
 def with_rivals(name: str, own: MachineReport, others: Others, *, hears: bool) -> MachineReport:

@@ -10,7 +10,7 @@ from twisted.logger import Logger
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.cloud_access import as_administrator
 from penncloud.deploy.configuration import read_cluster
-from penncloud.deploy.floating.choice import may_hold, with_rivals
+from penncloud.deploy.floating.choice import Claim, with_rivals
 from penncloud.deploy.floating.keeper_link import KeeperLink
 from penncloud.deploy.floating.orders import Connection, Order, Status
 from penncloud.deploy.layout import Layout
@@ -32,6 +32,7 @@ from penncloud.services.cluster.floating_address import (
     running_agents,
 )
 from penncloud.store.client.directory import NodeInfo
+from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.coordinator.records import update_record
 
 IDLE_S: Final = 4.0
@@ -53,7 +54,10 @@ _log = Logger()
 
 
 class ListConnections(msgspec.Struct, tag="list-floating-connections", frozen=True):
-    """Call to the agent of the holder; the answer is the last Status of its keeper."""
+    """Call of a standby to the agent of the holder; the answer is the last Status of its keeper."""
+
+    machine: str
+    can_take_over: bool
 
 
 class FloatingDuty:
@@ -80,7 +84,7 @@ class FloatingDuty:
             await candidate.stop()
 
     async def _step(self) -> None:
-        # This fails in a minority. The keeper then gets no order, and gives the address up.
+        # This fails in a minority. The claim then expires, and the keeper gives the address up.
         floating = await read_floating(self._agent.cloud)
         self._loop.pause_s = _ORDER_S if floating else IDLE_S
         if self._candidate and (floating is None or floating.setting != self._candidate.setting):
@@ -92,10 +96,10 @@ class FloatingDuty:
         if floating is not None:
             if self._candidate is None:
                 self._candidate = _Candidate(self._environment, self._layout, self._agent, floating)
-            await self._candidate.give_order(floating)
+            self._candidate.note_read(floating)
 
     def _list_connections(self, connection: RpcProtocol, call: ListConnections) -> Status:
-        return self._candidate.status if self._candidate else Status()
+        return self._candidate.answer(call) if self._candidate else Status()
 
 
 class _Candidate:
@@ -111,6 +115,7 @@ class _Candidate:
         self._agent = agent
         self._name = agent.topology.machine
         self._keeper = KeeperLink(environment.reactor)
+        self._claim = Claim(environment.reactor.seconds())
         self._retry_at = 0.0
         self._reports = floating.reports
         self._own: MachineReport | None = None
@@ -125,6 +130,7 @@ class _Candidate:
             Loop(environment.reactor, _SUBJECT, _WEB_PROBE_S, self._probe_web),
             Loop(environment.reactor, _SUBJECT, _MAIL_PROBE_S, self._probe_mail),
             Loop(environment.reactor, _SUBJECT, _VIEW_S, self._read_view),
+            Loop(environment.reactor, _SUBJECT, _ORDER_S, self._give_order),
             Loop(environment.reactor, _SUBJECT, _ORDER_S, self._report),
             Loop(environment.reactor, _SUBJECT, _ORDER_S, self._copy_connections),
         ]
@@ -138,8 +144,16 @@ class _Candidate:
         if self._holder is not None:
             await self._holder.stop()
 
-    async def give_order(self, floating: Floating) -> None:
+    def note_read(self, floating: Floating) -> None:
         self._reports = floating.reports
+        self._claim.read_at = self._environment.reactor.seconds()
+
+    def answer(self, call: ListConnections) -> Status:
+        now = self._environment.reactor.seconds()
+        self._claim.note_standby(call.machine, now, can_take_over=call.can_take_over)
+        return self.status
+
+    async def _give_order(self) -> None:
         now, topology = self._environment.reactor.seconds(), self._agent.topology
         if is_loopback(topology.host):
             self._note(Status(_ON_LOOPBACK))
@@ -147,11 +161,13 @@ class _Candidate:
             self._orders_as_holder = self._orders_as_holder + 1 if self.status.holds else 0
             if self._orders_as_holder > _ORPHAN_ORDERS:
                 self._orphans = []
-            self._own, others = self._describe(), self._others()
+            self._own = self._describe()
+            may_hold, age_s = self._claim.decide(self._own, self._others(), now)
             order = Order(
                 str(self.setting),
                 topology.number,
-                may_hold=may_hold(self._own, others),
+                may_hold=may_hold,
+                age_s=age_s,
                 orphans=self._orphans,
             )
             self._note(await self._keeper.give(order))
@@ -207,6 +223,7 @@ class _Candidate:
     async def _read_view(self) -> None:
         nodes = (await self._agent.cloud.view()).nodes
         self._agents = running_agents(nodes)
+        self._claim.peers = {*map(machine_of, nodes), *self._reports} - {self._name}
         if self.status.holds:
             for removed in self._reports.keys() - {node.machine for node in nodes}:
                 await update_record(self._agent.cloud, REPORT_RECORD + removed, lambda _: b"")
@@ -241,7 +258,13 @@ class _Candidate:
             )
             self._holder.start()
         connection = await self._holder.when_connected(_CALL_TIMEOUT_S)
-        status = await connection.call(ListConnections(), Status, _CALL_TIMEOUT_S)
+        now = self._environment.reactor.seconds()
+        is_able = self._own is not None and self._claim.can_take_over(
+            self._own, self._others(), now
+        )
+        status = await connection.call(
+            ListConnections(self._name, is_able), Status, _CALL_TIMEOUT_S
+        )
         if status.holds:
             self._orphans = status.connections
             # Two holders settle it in `with_rivals`.

@@ -19,7 +19,7 @@ from penncloud.platform.errors import ConfigurationError
 
 ADVERT_S: Final = 0.5
 # Another machine takes over when so many advertisements are missing, or at once if the holder resigns. This
-# takes longer than `keeper.HOLD_S`, so that two machines which are cut apart never both have the address.
+# takes longer than `orders.HOLD_S`, so that two machines which are cut apart never both have the address.
 _MISSED_ADVERTS: Final = 11
 _PR_SET_PDEATHSIG: Final = 1
 _VRRP: Final = 112
@@ -81,12 +81,13 @@ class Keepalived:
     def __init__(self, stack: ExitStack, interface: Interface, machine_number: int) -> None:
         program = find_program("keepalived", "keepalived")
         group, self._router_id = channel_of(interface.floating.ip)
-        self.state = "FAULT"
+        self.state = ""  # until it reports one
+        self.is_allowed = False
         self.heard_at = -float("inf")
         self._last_line = ""
         self._adverts = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_RAW, _VRRP))
         self._adverts.bind((str(group), 0))
-        membership = struct.pack("4s4xi", group.packed, socket.if_nametoindex(interface.name))
+        membership = struct.pack("4s4xi", group.packed, interface.index)
         self._adverts.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
         directory = Path(stack.enter_context(TemporaryDirectory(prefix="penncloud-keepalived-")))
         self._barred = directory / "barred"
@@ -133,11 +134,18 @@ class Keepalived:
         assert self._process.stdout is not None
         self.descriptors = (self._states, self._adverts.fileno(), self._process.stdout.fileno())
 
-    def allow(self, is_allowed: bool) -> None:
+    def allow(self, is_allowed: bool) -> bool:
+        """Set or lift the bar, and return whether it has changed.
+
+        A bar stays until keepalived has reported it, so that no earlier `state` counts afterwards.
+        """
+        if is_allowed == self.is_allowed or (is_allowed and self.state != "FAULT"):
+            return False
         # Without truncating, because keepalived could take an empty file for 0.
         with self._barred.open("r+") as file:
             file.write("0" if is_allowed else "1")
-        self.state = "FAULT"
+        self.is_allowed = is_allowed
+        return True
 
     def read(self, descriptor: int, now: float) -> None:
         """Read from one of `descriptors` that is ready. Raises ConfigurationError if keepalived has ended."""

@@ -1,8 +1,8 @@
 """Main program of a keeper, which follows the orders on stdin until that is closed.
 
 It has rights that the agent may lack, and does not trust it: an order has only an address and numbers, and no
-file of the cloud is read. An agent gives orders only while it reaches the cloud. So the machine loses the
-address if it is cut off, and also if the agent hangs.
+file of the cloud is read. An order expires soon after its agent last heard from the others. So the machine
+loses the address if it is cut off, and also if the agent hangs.
 """
 
 from __future__ import annotations
@@ -19,15 +19,14 @@ import msgspec
 
 from penncloud.deploy.floating.keepalived import ADVERT_S, Keepalived
 from penncloud.deploy.floating.network import Interface, find_program
-from penncloud.deploy.floating.orders import MAX_LINE_BYTES, Order, Status, parse_floating
+from penncloud.deploy.floating.orders import HOLD_S, MAX_LINE_BYTES, Order, Status, parse_floating
 from penncloud.platform.errors import ConfigurationError
 
-# An order is valid for this time, which outlasts an election of the coordinators.
-HOLD_S: Final = 4.0
-_LIFETIME_S: Final = 4
 _RENEW_S: Final = 1.0
 _TICK_S: Final = 0.1
 _STUCK_S: Final = 5.0
+# Time for keepalived to start, or to report a bar, on a busy machine.
+_SLOW_S: Final = 30.0
 
 _now: Final = time.monotonic  # noqa: TID251 - this process has no reactor
 
@@ -41,9 +40,11 @@ class _Keeper:
         stack.callback(self._release)
         self._order = order
         self._ordered_at = self._renewed_at = self._worked_at = _now()
-        self._is_allowed = self._holds = False
+        self._holds = False
 
     def follow(self, order: Order) -> Status:
+        if not self._interface.exists():  # keepalived would stay silent for ever.
+            raise ConfigurationError(f"{self._interface.name} was removed; check the network")
         self._order, self._ordered_at = order, _now()
         self.tick()
         if self._holds and order.orphans:
@@ -57,21 +58,21 @@ class _Keeper:
 
     def tick(self) -> None:
         now, keepalived = _now(), self.keepalived
-        is_allowed = self._order.may_hold and now - self._ordered_at < HOLD_S
-        if not is_allowed or keepalived.state != "MASTER":
+        is_allowed = self._order.may_hold and now - self._ordered_at + self._order.age_s < HOLD_S
+        is_master = is_allowed and keepalived.is_allowed and keepalived.state == "MASTER"
+        if not is_master:
             self._release()
-        if is_allowed != self._is_allowed:
-            self._is_allowed = is_allowed
-            keepalived.allow(is_allowed)
-        if not is_allowed or keepalived.state != "FAULT":
+        if keepalived.allow(is_allowed):
             self._worked_at = now
-        elif now - self._worked_at > _STUCK_S:
+        if not is_allowed or (keepalived.is_allowed and keepalived.state != "FAULT"):
+            self._worked_at = now
+        elif now - self._worked_at > (_STUCK_S if keepalived.is_allowed else _SLOW_S):
             raise ConfigurationError(
                 f"keepalived cannot use {self._interface.name}; check its link"
             )
-        if is_allowed and keepalived.state == "MASTER" and now - self._renewed_at >= _RENEW_S:
+        if is_master and now - self._renewed_at >= _RENEW_S:
             self._holds, self._renewed_at = True, now
-            self._interface.renew(_LIFETIME_S)
+            self._interface.renew()
 
     def _release(self) -> None:
         if self._holds:

@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Interface, ip_interface
-from typing import Final
+from typing import Any, Final
 
 from penncloud.deploy.floating.orders import MAX_CONNECTIONS, Connection
 from penncloud.platform.errors import ConfigurationError
@@ -20,6 +20,7 @@ _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _COMMAND_TIMEOUT_S: Final = 10.0
 # Ends the label of our address, and tells it from those of the administrator.
 _LABEL: Final = ":pc"
+_LIFETIME_S: Final = 4
 _ARP: Final = 0x0806
 _ARP_ATTEMPTS: Final = 3
 _ARP_WAIT_S: Final = 0.3
@@ -49,44 +50,57 @@ def _run(program: str, *arguments: str) -> str:
         raise TimeoutError(str(error)) from error
 
 
+def _is_floating(address: dict[str, Any]) -> bool:
+    """An interface with a long name has no room for the label."""
+    is_expiring: bool = address["valid_life_time"] <= _LIFETIME_S
+    return is_expiring or str(address.get("label")).endswith(_LABEL)
+
+
 class Interface:
     """The interface of this machine in the network of a floating address."""
 
     def __init__(self, floating: IPv4Interface) -> None:
         """Raises ConfigurationError, also if the address belongs to this machine or its router."""
         self.floating = floating
-        own = {
-            ip_interface(f"{each['local']}/{each['prefixlen']}"): link["ifname"]
-            for link in json.loads(_run("ip", "-json", "-4", "address") or "[]")
+        links = json.loads(_run("ip", "-json", "-4", "address") or "[]")
+        own = [
+            (ip_interface(f"{each['local']}/{each['prefixlen']}"), link["ifname"])
+            for link in sorted(links, key=lambda link: "LOWER_UP" not in link["flags"])
             for each in link["addr_info"]
-            if "LOOPBACK" not in link["flags"] and not each.get("label", "").endswith(_LABEL)
-        }
+            if "LOOPBACK" not in link["flags"] and not _is_floating(each)
+        ]
         routes = json.loads(_run("ip", "-json", "-4", "route") or "[]")
-        if floating.ip in {each.ip for each in own}:
+        if floating.ip in {each.ip for each, _ in own}:
             raise ConfigurationError(f"{floating.ip} is the machine's own; choose a free address")
         if str(floating.ip) in {each.get("gateway") for each in routes}:
             raise ConfigurationError(f"{floating.ip} is the router's; choose a free address")
-        # A wider prefix would add a route.
         names = [
             name
-            for each, name in own.items()
+            for each, name in own
             if floating.ip in each.network
             and floating.network.prefixlen in (each.network.prefixlen, floating.max_prefixlen)
         ]
         if not names:
-            networks = ", ".join(sorted({str(each.network) for each in own})) or "none"
+            networks = ", ".join(sorted({str(each.network) for each, _ in own})) or "none"
             raise ConfigurationError(
                 f"{floating} is not in a network of the machine ({networks});"
                 " use an address and the prefix of the network that all machines share"
             )
         self.name: str = names[0]
+        self.index = socket.if_nametoindex(self.name)
+        # With the network's prefix, it could become the primary address. Linux removes the others with that.
+        address = f"{floating.ip}/32"
         # For `ip` and keepalived. A label has at most 15 characters, and `ip` wants the name at its start.
         label = self.name + _LABEL
-        self.words = (str(floating), "dev", self.name, *("label", label) * (len(label) <= 15))
+        self.words = (address, "dev", self.name, *("label", label) * (len(label) <= 15))
 
-    def renew(self, lifetime_s: int) -> None:
-        """Let the kernel remove the address after this time, even if all our processes are killed."""
-        lifetimes = ("valid_lft", str(lifetime_s), "preferred_lft", str(lifetime_s))
+    def exists(self) -> bool:
+        """A restart of the network replaces a bond, a bridge or a VLAN by another with the same name."""
+        return (self.index, self.name) in socket.if_nameindex()
+
+    def renew(self) -> None:
+        """Let the kernel remove the address in a few seconds, even if all our processes are killed."""
+        lifetimes = ("valid_lft", str(_LIFETIME_S), "preferred_lft", str(_LIFETIME_S))
         _run("ip", "address", "change", *self.words, *lifetimes)
 
     def release(self) -> None:

@@ -9,6 +9,8 @@ import msgspec
 
 from penncloud.platform.errors import ConfigurationError
 
+# An order is valid for this time, which outlasts an election of the coordinators.
+HOLD_S: Final = 4.0
 MAX_CONNECTIONS: Final = 10_000
 MAX_LINE_BYTES: Final = 64 * MAX_CONNECTIONS
 
@@ -20,6 +22,7 @@ Connection = tuple[_Port, str, _Port]
 class Order(msgspec.Struct, frozen=True):
     """An order expires unless the agent repeats it.
 
+    age_s: the part of `HOLD_S` that has already passed.
     orphans: the connections of the previous holder.
     check: change nothing, and only say whether the address is possible on this machine, or also free.
     """
@@ -27,6 +30,7 @@ class Order(msgspec.Struct, frozen=True):
     address: str
     machine_number: Annotated[int, msgspec.Meta(ge=1)] = 1
     may_hold: bool = False
+    age_s: Annotated[float, msgspec.Meta(ge=0)] = 0.0
     orphans: list[Connection] = []
     check: Literal["", "possible", "free"] = ""
 

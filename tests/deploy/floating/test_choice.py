@@ -5,7 +5,7 @@ from ipaddress import IPv4Network
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.floating.choice import may_hold, with_rivals
+from penncloud.deploy.floating.choice import Claim, may_hold, with_rivals
 from penncloud.deploy.floating.keepalived import channel_of
 from penncloud.deploy.floating.orders import parse_floating
 from penncloud.platform.errors import ConfigurationError
@@ -53,3 +53,48 @@ class ChoiceTests(SynchronousTestCase):
         self.assertTrue(with_rivals("b", deaf, others, hears=False).is_deaf)
         self.assertFalse(with_rivals("b", deaf, others, hears=True).is_deaf)
         self.assertFalse(with_rivals("b", deaf, {}, hears=False).is_deaf)
+
+
+class ClaimTests(SynchronousTestCase):
+    """The cloud has last answered at the time 0, when the other machines were ready."""
+
+    def setUp(self):
+        self.claim, self.others = Claim(0), {"b": report(), "c": report()}
+        self.claim.peers = ["b", "c"]
+
+    def decide(self, now, declining="", **own):
+        for name in declining:
+            self.claim.note_standby(name, now, can_take_over=False)
+        return self.claim.decide(report(**{"holds": True} | own), self.others, now)
+
+    def test_the_holder_keeps_the_address_until_another_can_take_over(self):
+        self.assertEqual(self.decide(60, "bc", fitness=Fitness.NO_WEB), (True, 0))
+        self.claim.note_standby("b", 61, can_take_over=True)
+        self.assertEqual(self.decide(61), (True, 1))
+        self.assertEqual(self.decide(61, fitness=Fitness.NO_WEB), (False, 1))
+
+    def test_the_time_runs_from_the_last_word_of_a_silent_machine(self):
+        self.decide(3, "bc")
+        del self.others["c"]
+        self.assertEqual(self.decide(9, "b"), (True, 6))
+
+    def test_a_standby_and_the_loser_of_two_holders_gain_nothing(self):
+        self.assertEqual(self.decide(9, "bc", holds=False), (True, 9))
+        self.assertEqual(self.decide(9, "bc", is_deaf=True), (False, 0))
+
+    def test_a_machine_keeps_the_address_if_it_knows_that_it_is_alone(self):
+        self.others = {}
+        for self.claim.peers, age_s in ((None, 9), ([], 0)):
+            self.assertEqual(self.decide(9), (True, age_s))
+
+    def test_a_standby_declines_during_a_problem_and_shortly_after_it(self):
+        for own, self.claim.read_at, now, is_able in (
+            (report(), 9, 10, True),
+            (report(is_deaf=True), 10, 11, True),
+            (report(), 10, 13, False),
+            (report(), 14, 14, False),
+            (report(), 17, 17, True),
+            (report(fitness=Fitness.NO_WEB), 20, 20, False),
+            (report(defect="not installed"), 30, 30, False),
+        ):
+            self.assertEqual(self.claim.can_take_over(own, self.others, now), is_able, now)

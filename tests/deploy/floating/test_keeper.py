@@ -1,5 +1,6 @@
 """Keepers with the real keepalived, in network namespaces. The tests play the agents."""
 
+import contextlib
 import os
 import shutil
 import signal
@@ -12,7 +13,7 @@ from msgspec.structs import replace
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.floating.keeper_link import KEEPER_COMMAND
-from penncloud.deploy.floating.orders import Order, Status
+from penncloud.deploy.floating.orders import HOLD_S, Order, Status
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
 from tests.processes.hosts import NetworkThread
 from tests.waiting import PATIENCE_S, wait_until
@@ -41,6 +42,23 @@ class Keeper:
     def keepalived_group(self):
         pid = self.process.pid
         return int(Path(f"/proc/{pid}/task/{pid}/children").read_text().split()[0])
+
+    @contextlib.contextmanager
+    def slow_keepalived(self):
+        group = self.keepalived_group()
+        os.killpg(group, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(group, signal.SIGCONT)
+
+
+def adding(interface):
+    return (
+        f"ip link add {interface} type veth peer name peer; ip link set peer up;"
+        f" ip link set {interface} up; ip address add 10.77.0.9/24 dev {interface}"
+    )
 
 
 def until(condition):
@@ -109,6 +127,7 @@ class KeeperTests(SynchronousTestCase):
         self.shell("b", "iptables -F")
         until(lambda: not (second.ask().holds | first.ask().hears))
         self.assertTrue(first.ask().holds)
+        self.assertFalse(first.ask(age_s=HOLD_S).holds)
 
     def test_two_clouds_are_independent_and_killed_processes_leave_no_address(self):
         one, other = Keeper(self, "a"), Keeper(self, "a", "10.77.0.51/24")
@@ -150,3 +169,37 @@ class KeeperTests(SynchronousTestCase):
                     and waiting.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
                 )
             )
+
+    def test_a_slow_keepalived_is_no_defect_when_an_order_is_taken_back(self):
+        first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
+        first.ask()
+        until(lambda: first.ask().holds | second.ask().holds)
+        with second.slow_keepalived():
+            second.ask(may_hold=False)
+            second.ask()
+        self.shell("b", "iptables -A INPUT -j DROP")
+        until(lambda: (status := second.ask()).holds or self.assertEqual(status.defect, ""))
+
+    def test_the_own_address_survives_a_restart_of_the_network(self):
+        self.shell("a", "echo 0 | tee /proc/sys/net/ipv4/conf/*/promote_secondaries")
+        keeper = Keeper(self, "a")
+        until(lambda: keeper.ask().holds)
+        with keeper.slow_keepalived():
+            self.shell("a", "ip address flush dev eth0")
+            until(lambda: not keeper.ask().holds or ADDRESS in self.shell("a", "ip address"))
+            self.shell("a", "ip address add 10.77.0.1/24 dev eth0")
+            keeper.ask(may_hold=False)
+        self.assertIn("10.77.0.1/24", self.shell("a", "ip address"))
+
+    def test_an_interface_that_is_made_again_ends_the_keeper(self):
+        keeper = Keeper(self, "a")
+        keeper.ask(may_hold=False)
+        with keeper.slow_keepalived():
+            self.shell("a", f"ip link delete eth0; {adding('eth0')}")
+            self.assertIn("eth0 was removed", keeper.ask().defect)
+
+    def test_an_adapter_with_a_long_name_replaces_one_without_a_link(self):
+        self.shell("a", f"ip link set eth0 down; {adding('enx001122334455')}")
+        keeper = Keeper(self, "a")
+        until(lambda: (status := keeper.ask()).holds or self.assertEqual(status.defect, ""))
+        self.assertEqual(keeper.ask(check="possible").defect, "")
