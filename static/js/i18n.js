@@ -6,8 +6,8 @@ const { forms = {}, plurals = [] } = globalThis.catalogue ?? {};
 const page = globalThis.document?.documentElement;
 
 export const language = page?.lang || "en";
-/** The locale for dates and numbers. Without one, `Intl` uses that of the browser. */
-export const region = page?.dataset.region || undefined;
+/** The locale for dates and numbers, or else that of the browser. Its calendar is the one of the server's dates and of the grids of months. */
+export const region = new Intl.Locale(page?.dataset.region || new Intl.DateTimeFormat().resolvedOptions().locale, { calendar: "gregory" }).toString();
 
 export const numberText = (number, options) => number.toLocaleString(region, options);
 
@@ -26,6 +26,14 @@ export const trn = (text, plural, count, values) => {
   const form = formsOf(text)?.[plurals[count < 100 ? count : 100 + (count % 100)]];
   return filled(form ?? (count === 1 ? text : plural), { count: numberText(count), ...values });
 };
+
+/** Return the key of a shortcut. A letter of another script, such as Cyrillic, counts as the Latin one on the same key. */
+export function shortcutKey({ key = "", code = "", shiftKey }) {
+  if (!/^Key[A-Z]$/.test(code) || !/^(?![\p{sc=Latin}\p{sc=Common}])[\p{L}\p{M}]$/u.test(key)) {
+    return key;
+  }
+  return shiftKey ? code[3] : code[3].toLowerCase();
+}
 
 /** Return whether a key belongs to an input method. Safari ends the composition before it reports the Enter that does so. */
 export const isComposing = (event) => event.isComposing || event.keyCode === 229;

@@ -1,5 +1,7 @@
 // Prints the open conversation. The server renders it as one document, because browsers cut frames at the end of a page.
 
+import { shortcutKey } from "./i18n.js";
+
 export function printConversation() {
   const link = document.getElementById("print");
   if (!link) {
@@ -29,7 +31,7 @@ document.addEventListener("click", (event) => {
 });
 
 document.addEventListener("keydown", (event) => {
-  if (event.key === "p" && (event.ctrlKey || event.metaKey) && !event.shiftKey && !document.querySelector("dialog[open]") && document.getElementById("print")) {
+  if (shortcutKey(event) === "p" && (event.ctrlKey || event.metaKey) && !event.shiftKey && !document.querySelector("dialog[open]") && document.getElementById("print")) {
     event.preventDefault();
     printConversation();
   }

@@ -1,5 +1,6 @@
 // Keyboard shortcuts of the mail pages, the same as in other webmail. "?" lists them.
 
+import { shortcutKey } from "./i18n.js";
 import { pressButton, toggleStar } from "./mail-changes.js";
 import { currentChoice, inTurn, isChoiceKnown } from "./mail-choice.js";
 import { checkboxOf, currentRow, cursorRow, focusedRow, isListBusy, linkOf, pathOf, rows } from "./mail-list.js";
@@ -111,15 +112,15 @@ export function addShortcut(key, label, action) {
 }
 
 document.addEventListener("keydown", (event) => {
-  if (shortcuts.has(event.key) && !isTyping(event) && !event.ctrlKey && !event.metaKey && !event.altKey) {
+  if (shortcuts.has(shortcutKey(event)) && !isTyping(event) && !event.ctrlKey && !event.metaKey && !event.altKey) {
     event.preventDefault();
-    inTurn(...shortcuts.get(event.key));
+    inTurn(...shortcuts.get(shortcutKey(event)));
   }
 });
 
 // The page after sending has its own "Undo". On the window, so that a later action's notice gets the key first.
 addEventListener("keydown", (event) => {
-  if (event.key === "z" && !event.defaultPrevented && !event.altKey && !isTyping(event)) {
+  if (shortcutKey(event) === "z" && !event.defaultPrevented && !event.altKey && !isTyping(event)) {
     document.querySelector("#mail-list > .done button")?.click();
   }
 });

@@ -1,6 +1,6 @@
 // Notice with the result of an action, and a button that undoes it.
 
-import { tr } from "./i18n.js";
+import { shortcutKey, tr } from "./i18n.js";
 import { holdPage } from "./leaving.js";
 import { isTyping } from "./navigation.js";
 
@@ -72,7 +72,7 @@ export function act({ apply, revert, send, text, undo: sendOpposite }) {
 }
 
 addEventListener("keydown", (event) => {
-  if (undo && event.key === "z" && !event.shiftKey && !event.altKey && !event.defaultPrevented && !isTyping(event)) {
+  if (undo && shortcutKey(event) === "z" && !event.shiftKey && !event.altKey && !event.defaultPrevented && !isTyping(event)) {
     event.preventDefault();
     undo();
   }

@@ -3,7 +3,7 @@
 // Links with `data-preview` lead to the page of a file (web/files/templates/preview.html). Here, that page is fetched and put into a
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
-import { isComposing, tr } from "./i18n.js";
+import { isComposing, shortcutKey, tr } from "./i18n.js";
 import { isPlainClick, parsePage } from "./navigation.js";
 import { hideNotice } from "./notice.js";
 import { connectActions } from "./viewer-actions.js";
@@ -253,7 +253,7 @@ document.addEventListener("keydown", (event) => {
   if (!shown || event.defaultPrevented || isComposing(event) || container.querySelector("dialog[open], :popover-open")) {
     return;
   }
-  const field = pdfField(event);
+  const field = pdfField(shortcutKey(event), event);
   if (field) {
     event.preventDefault();
     field.focus();
@@ -264,7 +264,7 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   // A password that is being typed needs these keys. Arrows still lead past an empty field.
-  if (event.target.matches("input") && event.key !== "Escape" && (event.target.value || event.key === "z")) {
+  if (event.target.matches("input") && event.key !== "Escape" && (event.target.value || shortcutKey(event) === "z")) {
     return;
   }
   const action = {
@@ -272,7 +272,7 @@ document.addEventListener("keydown", (event) => {
     ArrowRight: () => step(RIGHT),
     Escape: !dialog?.open && close, // An open dialog has the event `cancel`.
     z: undoOrZoom,
-  }[event.key];
+  }[shortcutKey(event)];
   const isScrolling = event.key.startsWith("Arrow") && (find("stage")?.matches(".zoomed") || event.target.matches(".sheet, .output, table"));
   if (action && !isScrolling) {
     event.preventDefault();
@@ -282,7 +282,7 @@ document.addEventListener("keydown", (event) => {
 }, { capture: true });
 
 /** Return the field of a PDF file to which a key leads, if any. */
-function pdfField({ key, ctrlKey, metaKey, altKey, target }) {
+function pdfField(key, { ctrlKey, metaKey, altKey, target }) {
   const names = ctrlKey || metaKey ? { f: "search" } : target.matches("input") ? {} : { "/": "search", g: "number" };
   return !altKey && names[key] && container.querySelector(`[data-pdf-tools]:not([hidden]) [data-pdf-${names[key]}] input`);
 }

@@ -18,13 +18,19 @@ class LanguageJourney(CalendarCase):
         expect(page.locator("#period")).to_contain_text("8. März 2037")
         expect(page.locator("#small-month th").first).to_have_attribute("abbr", "Montag")
 
+        # The grid has Gregorian months, so its heading must not name Persian ones.
+        page.set_extra_http_headers({"Accept-Language": "fa"})
+        page.reload()
+        expect(page.locator("#period")).to_contain_text("مارس")
+
         page.set_extra_http_headers({"Accept-Language": PSEUDO})
         page.reload()
         expect(page.locator("#grid")).to_contain_text("⟦all day")
         page.get_by_role("button", name="Call").press("Shift+ArrowLeft")
         self.wait_until_stored(visitor, "DTSTART:20370305T100000")
 
-        page.keyboard.type("sc")
+        page.locator("body").dispatch_event("keydown", {"key": "ы", "code": "KeyS"})
+        page.keyboard.type("c")
         field = page.locator("#task-name")
         field.dispatch_event("keydown", {"key": "Escape", "isComposing": True})
         expect(field).to_be_focused()

@@ -3,7 +3,7 @@
 
 import { subscribe } from "../events.js";
 import { postForm } from "../http.js";
-import { isComposing, tr, trc } from "../i18n.js";
+import { isComposing, shortcutKey, tr, trc } from "../i18n.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../navigation.js";
 import { showNotice } from "../notice.js";
 import { beginLoading, changes, etagOf, expected, isSending, perform, showResult } from "./changes.js";
@@ -281,12 +281,12 @@ document.addEventListener("change", ({ target }) => {
 const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", s: "view-tasks", c: "new-event", "?": "keys" };
 
 document.addEventListener("keydown", (event) => {
-  if (!isTyping(event) && !isComposing(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, event.key)) {
+  if (!isTyping(event) && !isComposing(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, shortcutKey(event))) {
     event.preventDefault();
-    if (event.key === "c" && chosen().view === "tasks") {
+    if (shortcutKey(event) === "c" && chosen().view === "tasks") {
       byId("task-name").focus();
     } else {
-      byId(KEYS[event.key]).click();
+      byId(KEYS[shortcutKey(event)]).click();
     }
   }
 });

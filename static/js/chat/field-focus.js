@@ -1,5 +1,7 @@
 // The field for messages gets the focus when a channel opens, and whenever the user types or pastes outside a field.
 
+import { shortcutKey } from "../i18n.js";
+
 // A space scrolls, and the others open the search and the list of keys.
 const OTHER_KEYS = [" ", "/", "?"];
 
@@ -13,9 +15,9 @@ function fieldFor(element) {
 function isWriting(event) {
   const { key = "", ctrlKey, metaKey, altKey } = event;
   if ((ctrlKey || metaKey) && !event.getModifierState("AltGraph")) {
-    return key === "v" && !altKey;
+    return shortcutKey(event) === "v" && !altKey;
   }
-  const isUndo = key === "z" && document.querySelectorAll("[data-notice] button").length > 1;
+  const isUndo = shortcutKey(event) === "z" && document.querySelectorAll("[data-notice] button").length > 1;
   return key === "Dead" || key === "Process" || ([...key].length === 1 && !OTHER_KEYS.includes(key) && !isUndo);
 }
 

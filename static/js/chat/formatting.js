@@ -1,6 +1,6 @@
 // Formatting in the field of a message: the toolbar, its keys, and the links of pasted text. All of them only type Markdown.
 
-import { isComposing } from "../i18n.js";
+import { isComposing, shortcutKey } from "../i18n.js";
 import { isInCode, replaceText } from "./completion.js";
 
 const MARKS = { bold: "**", italic: "_", strike: "~~", code: "`" };
@@ -147,7 +147,7 @@ export function addFormatting(field, place) {
     }
   });
   field.addEventListener("keydown", (event) => {
-    const key = event.key?.toLowerCase();
+    const key = shortcutKey(event).toLowerCase();
     // Without a selection, Ctrl+K opens the switcher.
     const format = key === "k" && !event.shiftKey && selected(field) ? "link" : (event.shiftKey ? SHIFTED_KEYS : KEYS)[key];
     if (format && hasCommandKey(event) && !isComposing(event)) {

@@ -1,6 +1,6 @@
 // All pages of chat: the list of channels, the pane beside it, the switcher, their keys, and the height above an on-screen keyboard.
 
-import { isComposing } from "../i18n.js";
+import { isComposing, shortcutKey } from "../i18n.js";
 import { Panes } from "./panes.js";
 import "./presence.js";
 import "./profile-card.js";
@@ -14,7 +14,7 @@ const isField = (element) => element.matches?.("input:not([type='checkbox']), te
 
 function listenToKeys(sidebar, switcher) {
   const help = document.getElementById("shortcuts");
-  const actionOf = ({ key, ctrlKey, metaKey, altKey, shiftKey, target }) => {
+  const actionOf = (key, { ctrlKey, metaKey, altKey, shiftKey, target }) => {
     const hasCommandKey = (ctrlKey || metaKey) && !altKey;
     if (hasCommandKey && key.toLowerCase() === "k" && !shiftKey) {
       return () => switcher.open();
@@ -27,7 +27,7 @@ function listenToKeys(sidebar, switcher) {
   };
   document.addEventListener("keydown", (event) => {
     // Filling in a form automatically causes events without a key.
-    const action = event.key && !isComposing(event) && !event.defaultPrevented && !document.querySelector("dialog[open]") && actionOf(event);
+    const action = event.key && !isComposing(event) && !event.defaultPrevented && !document.querySelector("dialog[open]") && actionOf(shortcutKey(event), event);
     if (action) {
       event.preventDefault();
       action();

@@ -1,6 +1,6 @@
 // How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
 
-import { tr, trc } from "../i18n.js";
+import { shortcutKey, tr, trc } from "../i18n.js";
 
 const MARGIN_PX = 8;
 
@@ -105,7 +105,7 @@ export class MessageControls {
     const message = target.closest(".message[data-id]");
     const messages = [...scroller.querySelectorAll(".message[data-id]:not([hidden])")];
     this.#isChosenByKeys ||= key === "ArrowUp" || key === "ArrowDown";
-    const action = this.#actionOf(key);
+    const action = this.#actionOf(shortcutKey(event));
     if (message && this.#isChosenByKeys && action && this.#allows(action, message)) {
       event.preventDefault();
       this.#perform(action, message, message.querySelector(".message-tools") ?? message);

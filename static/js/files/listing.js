@@ -1,6 +1,6 @@
 // List of files in a folder: loads rows while scrolling, and handles selection and keyboard.
 
-import { tr } from "../i18n.js";
+import { shortcutKey, tr } from "../i18n.js";
 import { getJson } from "../http.js";
 import { showTime } from "../times.js";
 
@@ -393,7 +393,7 @@ export class Listing extends EventTarget {
   key(event) {
     const row = event.target.closest("tbody tr");
     if (event.ctrlKey || event.metaKey) {
-      if (event.key === "a") {
+      if (shortcutKey(event) === "a") {
         event.preventDefault();
         this.selectAllBox.checked = true;
         this.selectAllBox.dispatchEvent(new Event("change"));
@@ -412,9 +412,9 @@ export class Listing extends EventTarget {
       event.preventDefault();
       checkboxOf(row).checked = !checkboxOf(row).checked;
       this.checkboxClicked(checkboxOf(row), event.shiftKey);
-    } else if (row && !event.altKey && Object.hasOwn(KEY_ACTIONS, event.key)) {
+    } else if (row && !event.altKey && Object.hasOwn(KEY_ACTIONS, shortcutKey(event))) {
       event.preventDefault();
-      const action = KEY_ACTIONS[event.key];
+      const action = KEY_ACTIONS[shortcutKey(event)];
       const isSelection = this.selectedRows.length > 0;
       this.dispatchEvent(new CustomEvent("act", { detail: { action, row: isSelection ? null : row } }));
     }

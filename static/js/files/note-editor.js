@@ -3,7 +3,7 @@
 // Unsaved text stays in the tab, with the ETag of the content from which it was made. So a reload loses nothing, and
 // does not hide that somebody else has saved meanwhile.
 
-import { tr } from "../i18n.js";
+import { shortcutKey, tr } from "../i18n.js";
 import { postJson, userName } from "../http.js";
 
 const root = document.querySelector("[data-note]");
@@ -144,7 +144,7 @@ find("save")?.addEventListener("click", () => save());
 find("convert").addEventListener("click", () => save(true));
 find("toggle")?.addEventListener("click", () => showPreview(!area.hidden));
 addEventListener("keydown", (event) => {
-  if ((event.ctrlKey || event.metaKey) && !event.altKey && event.key === "s") {
+  if ((event.ctrlKey || event.metaKey) && !event.altKey && shortcutKey(event) === "s") {
     event.preventDefault();
     save();
   }
