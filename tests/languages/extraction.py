@@ -47,6 +47,8 @@ def _in_python(source):
             ]
             names = {each.arg for each in node.keywords}
             yield Call(name, node.lineno, texts, None if None in names else names)
+        elif isinstance(node, ast.Call) and name == "JobKind":
+            yield Call("tr", node.lineno, [node.args[1].value], set())
 
 
 def _in_template(source):
@@ -79,9 +81,21 @@ def _calls():
     }
     for pattern, read in readers.items():
         for path in sorted(ROOT.glob(pattern)):
-            if _CALL.search(source := path.read_text()):
+            if _CALL.search(source := path.read_text()) or "JobKind(" in source:
                 for call in sorted(read(source), key=lambda each: each.line):
                     yield path.relative_to(ROOT).as_posix(), call
+
+
+def _add_causes(template):
+    """Add the texts of causes.txt, and yield a fault for each one that its module does not have."""
+    for section in Path(__file__).with_name("causes.txt").read_text().split("\n\n")[1:]:
+        path, *texts = section.splitlines()
+        parts = ast.walk(ast.parse((ROOT / path).read_text()))
+        strings = "\n".join(str(each.value) for each in parts if isinstance(each, ast.Constant))
+        for text in texts:
+            template.add(text, locations=[(path, None)])
+            if not all(words in strings for words in VALUE.split(text)[::2]):
+                yield f"causes.txt: {path} does not have {text!r}"
 
 
 def _fault(path, call):
@@ -111,6 +125,7 @@ def extract():
             faults.append(f"{path}:{call.line}: {fault}")
         else:
             template.add(key, locations=[(path, None)], context=context)
+    faults += _add_causes(template)
     return template, faults
 
 

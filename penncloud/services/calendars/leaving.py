@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
 from typing import Final
 
+from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
 from penncloud.services.base.rights import Manage
@@ -93,7 +94,11 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
     items: dict[str, str] = {}
     meetings: list[tuple[CalendarView[Manage], str]] = []
     for view in await _with_own_objects(calendars, owner):
-        target, puts = await _inherited(calendars, view, heir), list[Put]()
+        with speaking(await common.locales.of(heir)):
+            own = translate(view.shown_title)[: MAX_TITLE_CHARACTERS - 40]
+            title = translate(tr("{calendar} (from {user})", calendar=own, user=owner))
+        target = await _inherited(calendars, view, heir, title[:MAX_TITLE_CHARACTERS])
+        puts = list[Put]()
         async for item in view.items():
             if not item.content.is_private:
                 puts.append(target.as_put(item.name, item.content, item.notes))
@@ -143,13 +148,12 @@ async def _with_own_objects(calendars: Calendars, owner: str) -> list[CalendarVi
 
 
 async def _inherited(
-    calendars: Calendars, view: CalendarView[Manage], heir: str
+    calendars: Calendars, view: CalendarView[Manage], heir: str, title: str
 ) -> CalendarView[Manage]:
     """Return the heir's copy of a calendar. A repetition finds the same one."""
     old = view.collection
     name = "from-" + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
     properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
-    title = f"{view.title[: MAX_TITLE_CHARACTERS - 40]} (from {old.owner})"
     with suppress(BadCollection):  # It exists, or the heir has too many.
         await calendars.create(
             heir, title, name=name, description=old.description, properties=properties

@@ -25,6 +25,7 @@ from penncloud.services.chat.model import BadMessage, Channel, Message, NoSuchMe
 from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.profiles import name_message
 from penncloud.store.table import Conflict
 
 MAX_SAVED: Final = 200
@@ -140,7 +141,9 @@ class SavedMessages:
         for access, message in await find_messages(self._table, user, [(channel_id, message_id)]):
             if not message.is_deleted:
                 channel = access.channel
-                name = message.shown_as or (await self._common.people.get(message.author)).label
+                name = message.shown_as or name_message(
+                    (await self._common.people.get(message.author)).label
+                )
                 title = (
                     tr("Reminder: {name} in #{channel}", name=name, channel=channel.name)
                     if channel.name

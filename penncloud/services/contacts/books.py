@@ -37,6 +37,7 @@ from penncloud.services.contacts.index import SUMMARY, SUMMARY_CODEC, Summary, g
 from penncloud.services.contacts.large_cards import read_fitting
 from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards
 from penncloud.services.contacts.vcard import Card, Line
+from penncloud.services.formats.folding import fold
 from penncloud.services.identity.profiles import DIRECTORY_ROW
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import SubOperation
@@ -255,7 +256,7 @@ class AddressBooks:
             AddressBook[Manage](self.collections, x, self._renderer)
             for x in await self.collections.all(user)
         )
-        return [default, *sorted(others, key=lambda each: each.title.casefold())]
+        return [default, *sorted(others, key=lambda each: fold(each.title))]
 
     async def open(self, user: str, key: str) -> AddressBook[Read]:
         """Raises NoSuchCollection."""

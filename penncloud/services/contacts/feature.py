@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Final
 from urllib.parse import quote
 
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import speaking, tr, translate, trc
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -36,6 +36,7 @@ from penncloud.services.contacts.books import (
 from penncloud.services.contacts.contacts import Contacts
 from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.exports import as_vcards
+from penncloud.services.contacts.fields import NO_NAME
 from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_contacts
 from penncloud.services.contacts.imports import ImportReport, add_missing
 from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
@@ -59,6 +60,7 @@ class ContactsFeature(Feature):
         super().__init__(common.table)
         self.books = AddressBooks(common)
         self.contacts = Contacts(common, self.books)
+        self._locales = common.locales
         self._birthdays = common.offered(BirthdayCalendar)
         self._found: RowCache[tuple[str, str], Listing] = RowCache(
             common.table, _KEPT_BYTES, common.environment.now
@@ -106,7 +108,9 @@ class ContactsFeature(Feature):
         for book in await self.books.own(owner):
             if book.collection.count:
                 key = etag_of(f"{owner}/{book.collection.id}".encode())[:16]
-                title = f"{book.title[: MAX_TITLE_CHARS - len(owner) - 3]} ({owner})"
+                with speaking(await self._locales.of(heir)):
+                    title = translate(book.shown_title)
+                title = f"{title[: MAX_TITLE_CHARS - len(owner) - 3]} ({owner})"
                 try:
                     target = await self.books.create(heir, key, title=title)
                 except CollectionExists:
@@ -132,7 +136,8 @@ def contact_path(key: str, name: str) -> str:
 def _result(contact: Summary) -> Result:
     details = filter(None, (*contact.emails[:1], contact.phone, contact.organization))
     url = contact_path(contact.book, contact.name)
-    return Result(CONTACT.name, contact.label, url, place=" · ".join(details))
+    title = tr("No name") if contact.label == NO_NAME else contact.label
+    return Result(CONTACT.name, title, url, place=" · ".join(details))
 
 
 async def _puts(book: AddressBook[Read]) -> AsyncIterator[Put]:

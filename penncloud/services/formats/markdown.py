@@ -21,7 +21,7 @@ from markdown_it.common.utils import unescapeAll
 from markdown_it.rules_core import StateCore
 from markdown_it.rules_inline import StateInline
 
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import translate, trc
 from penncloud.services.formats.links import SCHEMES, find_links, link_at
 
 Address = Callable[[str, str], str | None]
@@ -101,7 +101,7 @@ def to_html(
     """Return HTML without scripts, styles and forms. For `address` and `image_schemes`, see `clean`."""
     html = _PARSER.render(text, {"has_formulas": has_formulas})
     html = clean(html, address, image_schemes=image_schemes)
-    label = escape(translate(tr("Done")))
+    label = escape(translate(trc("task", "Done")))
     for mark, state in ((_OPEN_TASK, ""), (_DONE_TASK, " checked")):
         html = html.replace(mark, f'<input type="checkbox" aria-label="{label}" disabled{state}>')
     return html

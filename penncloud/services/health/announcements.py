@@ -12,6 +12,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, speaking, tr, translate, trn
+from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.notifications import Current, Notification, Settings, Source
 from penncloud.services.common import Common
@@ -79,7 +80,7 @@ async def announce(common: Common, news: Announcement) -> bool:
 
         async def send(address: str) -> None:
             with speaking(await common.locales.of(users[address])):
-                texts = translate(subject), translate(body) + "\n"
+                texts = translate(subject), translate_cause(body) + "\n"
             await common.feature(MailFeature).notices.send(
                 address, *texts, f"{_SOURCE}/{news.id}/{address}"
             )

@@ -16,7 +16,7 @@ import regex
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, tr, trn
+from penncloud.platform.i18n import Listed, tr, translate, trn
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import find_language, find_region, names_of
 from penncloud.services.base.records import MARK, TEXT, Column, RowKind, json_of
@@ -25,6 +25,8 @@ from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, Table
 
 MAX_FULL_NAME_CHARS: Final = 100
+# It follows the stored name of an author whose account is deleted.
+FORMER_MEMBER: Final = " (former member)"
 # The old and the new words of a person are changed in one mutation.
 _MAX_WORDS: Final = 60
 # Folding can make a word 18 times longer.
@@ -68,13 +70,21 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def label(self) -> str:
-        """The full name, or else the username."""
+        """The full name, or else the username. That of a former member is for the present reader."""
+        if not self.full_name and FORMER_MEMBER in self.name:
+            return translate(name_message(self.name))
         return self.full_name or self.name
 
     @property
     def zone(self) -> tzinfo:
         """The zone for times in text for the person: the chosen one, that of the last browser, or UTC."""
         return find_zone(self.time_zone or self.browser_zone) or UTC
+
+
+def name_message(name: str) -> str:
+    """Return a stored name, as a message if it is that of a former member."""
+    own = name.removesuffix(FORMER_MEMBER)
+    return name if own == name else tr("{name} (former member)", name=own)
 
 
 def _named(person: Person, name: str) -> Person:

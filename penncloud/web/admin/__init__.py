@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
@@ -49,6 +50,7 @@ _ERRORS: Final = {
 
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add(tr("Admin"), "/admin", icon="admin", admin_only=True)
+    context.templates.filters["cause"] = translate_cause
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
     _mount_machines(get, post, context)

@@ -7,7 +7,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.i18n import Number, Size, tr, trc
+from penncloud.platform.i18n import Number, Size, tr
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import DEFAULT_RANGE, RANGES, Figures, Range, Series
 from penncloud.store.table import StorageFailed, Unavailable
@@ -37,11 +37,10 @@ def _time_text(ms: float) -> str:
 
 @frozen
 class Quantity:
-    """A field of `Figures`. `label` follows its value in a legend, and `look` is a class of graphs.css."""
+    """A field of `Figures`. `look` is a class of graphs.css."""
 
     field: str
     heading: str
-    label: str
     look: str = "first"
     format: Callable[[float], str] = _count_text
 
@@ -65,26 +64,22 @@ class _Kind:
 
 
 _TRAFFIC: Final = (
-    _Kind(tr("Requests"), [Quantity("requests", tr("Requests"), tr("in total"))]),
+    _Kind(tr("Requests"), [Quantity("requests", tr("Requests"))]),
     _Kind(
         tr("Response time"),
         [
-            Quantity("median_ms", tr("Median time"), tr("median"), "first", _time_text),
-            Quantity("p95_ms", tr("95th percentile"), tr("95th percentile"), "second", _time_text),
+            Quantity("median_ms", tr("Median time"), "first", _time_text),
+            Quantity("p95_ms", tr("95th percentile"), "second", _time_text),
         ],
         is_count=False,
     ),
-    _Kind(tr("Errors"), [Quantity("errors", tr("Errors"), tr("in total"), "failure")]),
+    _Kind(tr("Errors"), [Quantity("errors", tr("Errors"), "failure")]),
     _Kind(
         tr("Mail"),
         [
-            Quantity(
-                "mail_received", tr("Mail received"), trc("after a number of mails", "received")
-            ),
-            Quantity(
-                "mail_sent", tr("Mail sent"), trc("after a number of mails", "sent"), "second"
-            ),
-            Quantity("mail_undelivered", tr("Not delivered"), tr("not delivered"), "failure"),
+            Quantity("mail_received", tr("Mail received")),
+            Quantity("mail_sent", tr("Mail sent"), "second"),
+            Quantity("mail_undelivered", tr("Not delivered"), "failure"),
         ],
     ),
 )
@@ -95,7 +90,6 @@ _STORAGE: Final = (
             Quantity(
                 "data_bytes",
                 tr("Stored data"),
-                tr("without copies"),
                 "first",
                 lambda size: str(Size(int(size))),
             )
@@ -108,7 +102,6 @@ _STORAGE: Final = (
             Quantity(
                 "disk_percent",
                 tr("Fullest disk"),
-                trc("after a share of a disk", "used"),
                 "first",
                 "{:.0f} %".format,
             )
@@ -121,13 +114,13 @@ _STORAGE: Final = (
 
 @frozen
 class Graph:
-    """`scale` has the labels of the top and the middle. `description` replaces the picture."""
+    """`scale` has the labels of the top and the middle. `maximum` is for those who cannot see it."""
 
     title: str
     is_count: bool
     scale: tuple[str, str]
     paths: Sequence[tuple[Quantity, str]]
-    description: str
+    maximum: str
 
 
 @frozen
@@ -200,5 +193,5 @@ def _graph(kind: _Kind, series: Series) -> Graph:
         kind.is_count,
         (text(top), text(top / 2)),
         list(zip(kind.quantities, paths, strict=True)),
-        tr("{title}: at most {value}", title=kind.title, value=text(max(heights))),
+        text(max(heights)),
     )

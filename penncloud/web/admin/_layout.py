@@ -8,9 +8,9 @@ from typing import Any, ClassVar, Final
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import Listed, as_sentence, message_of, tr
+from penncloud.services.base.causes import translate_cause
 from penncloud.web.core.context import Pages
-from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
 CSV: Final = "text/csv; charset=utf-8"
@@ -39,7 +39,8 @@ class _Section:
 
 def without_backticks(error: Exception) -> str:
     """Return an error that names commands as a sentence for the reader."""
-    return translate(sentence(error)).replace("`", "")
+    cause = Listed.of([message_of(error)])
+    return translate_cause(as_sentence(cause)).replace("`", "")
 
 
 @cache

@@ -35,7 +35,7 @@ _DONE: Final = trc("task", "Done")
 _UNDATED: Final = tr("No due date")
 _OVERDUE: Final = tr("Overdue")
 _TODAY: Final = tr("Today")
-_LATER: Final = tr("Later")
+_LATER: Final = trc("tasks that are due later", "Later")
 _TASK: Final = "/calendar/<key>/tasks/<path:name>"
 
 

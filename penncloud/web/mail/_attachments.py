@@ -6,7 +6,7 @@ import re
 from collections.abc import AsyncGenerator
 from urllib.parse import quote
 
-from penncloud.platform.i18n import Size, tr, translate
+from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.contents import Item
@@ -90,7 +90,7 @@ class AttachmentPages(MessagePages):
     async def archive(self, request: WebRequest, folder_id: str, uid: int) -> None:
         """Send all attachments as a ZIP archive."""
         parsed = await self._messages.open(self._mailbox(request), folder_id, uid)
-        name = mime.clean_name(parsed.subject) or "attachments"
+        name = mime.clean_name(parsed.subject) or translate(trc("name of a file", "attachments"))
         set_download_headers(request, f"{name}.zip", "application/zip")
         await request.send_large(await self._messages.archive(parsed))
 

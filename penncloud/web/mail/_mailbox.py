@@ -14,7 +14,7 @@ from urllib.parse import quote
 from attrs import frozen
 from markupsafe import escape
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage
@@ -354,7 +354,7 @@ class MailboxPages(MessagePages):
             size = (await bodies.find(entry.id)).size
         except NoSuchMessage as error:
             raise MessageNotFound from error
-        name = mime.clean_name(entry.subject) or "message"
+        name = mime.clean_name(entry.subject) or translate(trc("name of a file", "message"))
         set_download_headers(request, f"{name}.eml", "message/rfc822")
         request.setHeader(b"content-length", b"%d" % (len(first) + size))
         if request.method == b"HEAD":

@@ -12,7 +12,7 @@ from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.junk.reasons import reason_message
-from penncloud.services.mail.mailbox.folder_labels import folder_label
+from penncloud.services.mail.mailbox.folder_labels import editable_name, folder_label
 from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, purpose_of
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
@@ -26,6 +26,7 @@ def add_filters(context: WebContext) -> None:
     templates.filters.update(
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
         folder_name=folder_label,
+        editable_name=editable_name,
         junk_reason=reason_message,
         folder_purpose=purpose_of,
         has_thumbnail=has_thumbnail,

@@ -1,7 +1,7 @@
 // Queue of uploads. A few run at a time. An upload that fails because the connection was lost or a server is down continues
 // later, and the balancer chooses another server.
 
-import { numberText, tr, trn } from "../i18n.js";
+import { numberText, tr, trc, trn } from "../i18n.js";
 import { getJson } from "../http.js";
 import { sizeText } from "../sizes.js";
 import { choose } from "./dialogs.js";
@@ -131,7 +131,7 @@ export class Uploads extends EventTarget {
       }
       await upload.transfer?.send();
       upload.state = "done";
-      upload.text = tr("Done");
+      upload.text = trc("an upload", "Done");
       this.dispatchEvent(new Event("stored"));
     } catch (error) {
       if (upload.state !== "sending") {

@@ -7,7 +7,11 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.i18n import Locale, speaking, translate
 from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.platform.sizes import GB, parse_quota, quota_message
+from penncloud.services.backups.plan.agent_calls import BackupFailed
 from penncloud.services.backups.plan.plan import Plan, checked_plan
+from penncloud.services.backups.plan.plans import BACKUP
+from penncloud.services.base.jobs.queue import JobKind
+from tests.harness.extra_feature import add_feature
 from tests.web.admin.test_overview import OverviewCase, text_of
 
 
@@ -28,6 +32,25 @@ class PageTests(OverviewCase):
             finding = (await self.problems())["imap-2:down"]
             self.assertEqual(finding["text"], "dead for 0 s")
             self.assertNotIn("wordings", finding)
+
+    async def test_a_stored_cause_is_translated_for_pages_only(self):
+        cause = "the agent at a:1, which makes the backups: no connection to a:1 within 5 s"
+
+        async def fail(key):
+            raise BackupFailed(cause)
+
+        kind = JobKind("tidy", BACKUP.purpose)
+        add_feature(self.cloud, jobs={kind: fail})
+        for _ in range(5):
+            with self.assertRaises(BackupFailed):
+                await self.cloud.job_runner.run_now(kind, "")
+        for path in ("/admin", "/admin/jobs"):
+            self.assertRegex(
+                await self.translated(path), "⟦the agent at a:1.*⟦no connection to a:1"
+            )
+            self.assertIn(cause, (await self.browser.get(path)).text)
+        for text in (f"⟦{BACKUP.purpose}", "⟦The data has version"):
+            self.assertIn(text, await self.translated("/admin/jobs"))
 
     async def test_each_tab_has_a_translated_name_and_title(self):
         tabs = dict(

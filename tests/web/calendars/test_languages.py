@@ -9,8 +9,10 @@ from penncloud.platform.config import Http
 from penncloud.platform.i18n import Locale, speaking
 from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.services.calendars.birthdays import Birthdays
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.importing import import_file
 from penncloud.services.contacts.csv_reader import read_table
+from penncloud.services.contacts.feature import ContactsFeature
 from penncloud.services.contacts.imports import ImportReport, read_file
 from penncloud.services.formats.import_notes import ImportNotes
 from tests.services.calendars.case import event
@@ -124,6 +126,34 @@ class ContactTests(LanguageCase):
             f"{self.url}/edit", etag=contact.etag, full_name="王伟", first_name="芳", last_name="王"
         )
         self.assertEqual(contact.fields.full_name, "王芳")
+
+    async def add_card(self, line):
+        book = (await self.cloud.feature(ContactsFeature).books.own("ada"))[0]
+        card = f"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:a\r\n{line}\r\nEND:VCARD\r\n".encode()
+        await book.put("a.vcf", card)
+
+    async def test_a_contact_without_a_name_in_the_search(self):
+        await self.add_card("NOTE:plumber")
+        self.speak(PSEUDO)
+        self.assertIn("⟦No ", await self.text("/search?q=name"))
+
+    async def test_address_books_are_sorted_without_accents(self):
+        books = self.cloud.feature(ContactsFeature).books
+        for key, title in (("a", "Zoo"), ("b", "Ärzte")):
+            await books.create("ada", key, title=title)
+        self.assertEqual([x.title for x in await books.own("ada")][1:], ["Ärzte", "Zoo"])
+
+    async def test_inherited_collections_are_named_for_the_heir(self):
+        await self.cloud.people.note_browser("grace", "de", "")
+        await self.add_card("FN:Kim")
+        await self.create()
+        for feature in map(self.cloud.feature, (ContactsFeature, CalendarsFeature)):
+            await feature.hand_over("ada", "grace")
+        self.assertEqual(
+            (await self.cloud.feature(ContactsFeature).books.own("grace"))[1].title,
+            "Kontakte (ada)",
+        )
+        self.assertEqual((await self.cloud.calendars.of("grace"))[1].title, "Kalender (von ada)")
 
     async def test_the_form_has_the_order_and_the_months_of_the_region(self):
         for language, order, month in (

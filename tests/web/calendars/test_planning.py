@@ -156,6 +156,15 @@ class LinkTests(PlanningCase):
         self.assertNotIn(ROOM, await self.stored("grace"))
         self.assertIn("DESCRIPTION:Agenda\n", await self.stored("grace"))
 
+    async def test_the_line_of_a_meeting_room_is_removed_in_another_language(self):
+        english = self.browser.headers
+        self.browser.headers = english | {"Accept-Language": "de"}
+        await self.create(meeting=ROOM, description="Agenda", place="Lab")
+        self.assertIn(f"Videoanruf: {ROOM}", await self.stored())
+        self.browser.headers = english
+        await self.change(meeting="")
+        self.assertIn("DESCRIPTION:Agenda\n", await self.stored())
+
     async def test_the_form_offers_a_room_once_a_service_is_named(self):
         self.assertNotIn("Add a video call", (await self.form("/calendar/new")).text)
         await self.cloud.settings.change("admin", meeting_service="meet.example.org")

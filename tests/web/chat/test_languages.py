@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from penncloud.platform.i18n import Locale, speaking
 from penncloud.platform.i18n.catalogues import PSEUDO
+from penncloud.services.chat.text.markup import line_to_html
 from tests.harness.chat import say
 from tests.web.chat.test_live import LiveCase, received
 from tests.web.test_search import SearchCase, links
@@ -43,6 +44,22 @@ class PageTests(SearchCase):
             "/notifications": "⟦grace mentioned you in #general",
         }.items():
             self.assertIn(text, await self.read(address, PSEUDO))
+
+    async def test_former_members_are_translated_outside_their_messages(self):
+        await say(self.cloud, "grace", "farewell")
+        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.complete("grace")
+        self.assertIn("grace (ehemaliges Mitglied)", await self.read("/search?q=farewell", "de"))
+        self.assertIn("grace (former member)", await self.read("/search?q=farewell", "en"))
+
+    def test_emphasis_can_begin_and_end_with_wide_punctuation(self):
+        for text, html in {
+            "**注意：**后面": "<strong>注意：</strong>后面",
+            "他说**“重要”**的事": "他说<strong>“重要”</strong>的事",
+            "他~~「甲」~~和*（乙）*的": "他<s>「甲」</s>和<em>（乙）</em>的",
+            "删除*.txt和*.md，长 * 宽 * 高": "删除*.txt和*.md，长 * 宽 * 高",
+        }.items():
+            self.assertEqual(line_to_html(text), html)
 
     async def test_date_that_mail_and_chat_refuse_is_reported_once(self):
         page = await self.read("/search?q=on:never", PSEUDO)

@@ -5,7 +5,8 @@ import json
 import re
 from urllib.parse import quote
 
-from penncloud.services.files.home.notes import MAX_NOTE_BYTES
+from penncloud.platform.i18n import Locale, speaking
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Notes
 from penncloud.services.files.tree.entries import ROOT
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import WRITES
@@ -46,6 +47,14 @@ class SavingTests(NotesCase):
         self.assertIn("Windows-1252, which has no “→”", self.ada.message)
         await self.ada.call("PUT", "/text", body | {"as_utf8": True})
         self.assertEqual(await self.content("/a.txt"), "Grüße →\r\n".encode())
+
+    async def test_the_copy_is_named_in_the_language_of_the_writer(self):
+        await self.save(self.ada, "/a.md", "first")
+        with speaking(Locale("de")):
+            copy = await Notes(self.cloud.environment, self.home, "ada").save(
+                ROOT, "a.md", "mine", "outdated"
+            )
+        self.assertEqual(copy.entry.name, "a (Version von ada).md")
 
     async def test_both_versions_are_kept_after_a_conflict(self):
         first = await self.save(self.ada, "/a.md", "first")

@@ -68,6 +68,23 @@ class PageTests(MailCase):
         )
         self.assertIn(f"{shown('Archive')}/2026", await self.page("/mail"))
 
+    async def test_an_own_folder_does_not_look_like_a_translated_one(self):
+        for name in ("Gesendet", "Gesendet/Alt"):
+            await self.frontend.context.cloud.mail.mailbox("bob").folder_list.create(name)
+        page = await self.page("/mail", "de")
+        for label in ("Gesendet", "Gesendet (eigener)", "Gesendet (eigener)/Alt"):
+            self.assertIn(f">{label}<", page)
+        self.assertNotIn("own folder", await self.page("/mail", "en"))
+        self.assertIn('value="Gesendet/Alt"', await self.page("/mail/settings", "de"))
+
+    async def test_a_daily_invitation_has_no_number_in_a_language_without_plurals(self):
+        event = (
+            "BEGIN:VCALENDAR METHOD:PUBLISH BEGIN:VEVENT UID:a DTSTART:20370304T100000Z"
+            " RRULE:FREQ=DAILY END:VEVENT END:VCALENDAR"
+        ).replace(" ", "\r\n")
+        path = await self.deliver(letter(fields="Content-Type: text/calendar\r\n", text=event))
+        self.assertIn("每天", await self.page(path, "zh"))
+
     async def test_quotes_have_the_language_and_region_of_the_writer(self):
         path = await self.deliver(letter())
         self.assertIn("⟦On ⟦Jul 1, 2026 at 3:30", await self.page(f"{path}/reply"))

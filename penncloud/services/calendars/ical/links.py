@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 import msgspec
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.collections.collections import BadObject
 
@@ -18,7 +18,10 @@ _WEB_ADDRESS: Final = re.compile(r"https?://[^\s/?#\\]+(?:[/?#]\S*)?", re.IGNORE
 # The parameter of RFC 8607, and those of Apple, Outlook and KDE.
 _NAMES: Final = ("FILENAME", "X-APPLE-FILENAME", "X-FILENAME", "X-LABEL")
 _MEETINGS: Final = ("CONFERENCE", "X-GOOGLE-CONFERENCE", "X-MICROSOFT-SKYPETEAMSMEETINGURL")
-_MEETING_LINE: Final = "Video call: "
+_MEETING_LABEL: Final = tr("Video call:")
+# A translated label begins with this, so that it is told from the user's text in every language.
+_MARK: Final = "\N{BLACK RIGHT-POINTING POINTER}"
+_LAST_LABEL: Final = re.compile(rf"(?m)(?:{_MEETING_LABEL}|^{_MARK} .{{1,40}}) \Z")
 
 
 class Attachment(msgspec.Struct, frozen=True):
@@ -73,23 +76,26 @@ def with_meeting(place: str, description: str, url: str) -> tuple[str, str]:
     """Return the place and the description with the room in one of them. Few apps show CONFERENCE."""
     if url in place or url in description:
         return place, description
-    return (
-        (place, f"{description}\n\n{_MEETING_LINE}{url}".strip()) if place else (url, description)
-    )
+    if (label := translate(_MEETING_LABEL)) != _MEETING_LABEL:
+        label = f"{_MARK} {label}"
+    return (place, f"{description}\n\n{label} {url}".strip()) if place else (url, description)
 
 
 def without_meeting(place: str, description: str, url: str) -> tuple[str, str]:
     """Return the texts as they were before `with_meeting`."""
     if not url:
         return place, description
-    return "" if place == url else place, description.removesuffix(_MEETING_LINE + url).strip()
+    if description.endswith(url) and (label := _LAST_LABEL.search(description.removesuffix(url))):
+        description = description[: label.start()]
+    return "" if place == url else place, description.strip()
 
 
 def _attachment(line: Property) -> Attachment:
     name = next(filter(None, map(line.parameter, _NAMES)), "")
     if not name and not line.parameter("ENCODING"):
         name = unquote(line.value[:1000].partition("?")[0].rstrip("/").rpartition("/")[2])
-    return Attachment(_web_address(line), name[:255] or "Attachment", line.parameter("FMTTYPE"))
+    name = name[:255] or translate(tr("Attachment"))
+    return Attachment(_web_address(line), name, line.parameter("FMTTYPE"))
 
 
 def _web_address(line: Property) -> str:

@@ -40,6 +40,7 @@ from penncloud.services.chat.model import (
     is_message_id,
     notification_prefix,
 )
+from penncloud.services.formats.folding import fold
 from penncloud.services.identity.logins.ways_in import announcement_prefix
 from penncloud.store.table import Table
 from penncloud.store.wire.limits import MAX_STAMP_ROWS
@@ -349,4 +350,4 @@ class Lists:
 
 
 def _order(channel: Channel) -> tuple[bool, bool, str, tuple[str, ...]]:
-    return not channel.is_general, channel.is_direct, channel.name, channel.people
+    return not channel.is_general, channel.is_direct, fold(channel.name), channel.people

@@ -272,7 +272,13 @@ def _emphasis(state: StateInline, is_silent: bool) -> bool:
     is_mark = len(marks) <= {"*": 3, "_": 1, "~": 2}[marks[0]]
     can_open = before.isspace() or before in _BEFORE_EMPHASIS or _is_wide(before)
     can_close = after[0].isspace() or bool(_AFTER_EMPHASIS.match(after)) or _is_wide(after[0])
+    # CommonMark needs a space outside a mark that touches punctuation, and these scripts have none.
+    opens = _is_wide(before) and unicodedata.category(after[0]) in ("Ps", "Pi")
+    closes = _is_wide(after[0]) and unicodedata.category(before) in ("Pe", "Pf")
+    closes |= _is_wide(before) and unicodedata.category(before) == "Po"
     for delimiter in state.delimiters[known:]:
+        delimiter.open |= opens
+        delimiter.close |= closes
         delimiter.open &= is_mark and can_open and after[0] not in "./,)"
         delimiter.close &= is_mark and can_close and before not in "/("
     return True

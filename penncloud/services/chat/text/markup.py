@@ -9,7 +9,7 @@ from html import escape
 from typing import TYPE_CHECKING, Final
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.i18n import reader_locale, tr, translate
+from penncloud.platform.i18n import reader_locale, translate, trc
 from penncloud.services.chat.text._highlighting import Highlighter
 
 if TYPE_CHECKING:
@@ -115,7 +115,7 @@ def _render(text: str, mentions: _Pairs, channels: _Pairs, *, is_line: bool) -> 
             parts.append(f'<a class="mention" href="{escape(urls[token.info])}">{content}</a>')
         elif token.type == "task":
             state = " checked" if token.content == "☑" else ""
-            label = escape(translate(tr("Done")))
+            label = escape(translate(trc("task", "Done")))
             parts.append(f'<input type="checkbox" aria-label="{label}" disabled{state}>')
         elif token.type == "emoji":
             parts.append(f'<span title="{escape(token.markup)}">{content}</span>')

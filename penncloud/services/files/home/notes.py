@@ -8,7 +8,7 @@ from typing import Final, Literal
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.i18n import Size, tr
+from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.home.home import Home
@@ -117,7 +117,8 @@ class Notes:
         if is_unchanged:
             saved = await home.create_file(folder_id, name, content, replace=entry.version)
             return SavedNote(saved, "saved")
-        copy_name = numbered_name(name, f"version of {self._user}")
+        remark = trc("in the name of a file", "version of {user}", user=self._user)
+        copy_name = numbered_name(name, translate(remark))
         copy = await home.find(folder_id, copy_name)
         if copy is None or not await self._has_content(copy, content):
             copy = await home.create_file(folder_id, copy_name, content, keep_both=True)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
-from penncloud.platform.i18n import Locale, reader_locale, speaking, translate, trc
+from penncloud.platform.i18n import Locale, reader_locale, speaking, tr, translate, trc
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, SEPARATOR, Folder
 
@@ -30,8 +30,24 @@ def _labels(language: str) -> Mapping[str, str]:
         return {name: translate(label) for name, label in _LABELS.items()}
 
 
+@cache
+def _translations(language: str) -> frozenset[str]:
+    return frozenset(fold(x) for name, x in _labels(language).items() if x != _LABELS[name])
+
+
 def folder_label(folder: Folder) -> str:
-    """Return the name to show to the present reader."""
+    """Return the name to show to the present reader. No folder looks like a translated standard one."""
+    language = reader_locale.get().language
+    if folder.role or folder.purpose:
+        return _labels(language).get(folder.name, folder.name)
+    first, separator, rest = folder.name.partition(SEPARATOR)
+    if first not in _DEFAULT_NAMES and fold(first) in _translations(language):
+        return translate(tr("{name} (own folder)", name=first)) + separator + rest
+    return editable_name(folder)
+
+
+def editable_name(folder: Folder) -> str:
+    """Return the name as the present reader would type it."""
     labels = _labels(reader_locale.get().language)
     if folder.role or folder.purpose:
         return labels.get(folder.name, folder.name)

@@ -172,10 +172,17 @@ def _repeats(rule: str) -> str:
     interval = parts.get("INTERVAL", "1")
     if not re.fullmatch("[0-9]{1,3}", interval):
         return ""
-    count = int(interval)
+    count, frequency = int(interval), parts.get("FREQ", "")
+    if count == 1:  # Not every language has a plural form for exactly one.
+        return {
+            "DAILY": tr("every day"),
+            "WEEKLY": tr("every week"),
+            "MONTHLY": tr("every month"),
+            "YEARLY": tr("every year"),
+        }.get(frequency, "")
     return {
-        "DAILY": trn("every day", "every {count} days", count),
-        "WEEKLY": trn("every week", "every {count} weeks", count),
-        "MONTHLY": trn("every month", "every {count} months", count),
-        "YEARLY": trn("every year", "every {count} years", count),
-    }.get(parts.get("FREQ", ""), "")
+        "DAILY": trn("every {count} day", "every {count} days", count),
+        "WEEKLY": trn("every {count} week", "every {count} weeks", count),
+        "MONTHLY": trn("every {count} month", "every {count} months", count),
+        "YEARLY": trn("every {count} year", "every {count} years", count),
+    }.get(frequency, "")
