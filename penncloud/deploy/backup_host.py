@@ -232,6 +232,9 @@ class PlanProtection:
                 await self._protect()
             except (PennCloudError, ValueError) as error:
                 self.log.debug("the plan of backups is not protected yet: {why}", why=str(error))
+            except Exception:  # noqa: BLE001 - the next attempt may succeed
+                if self._running is not None:
+                    self.log.failure("cannot protect the plan of backups")
             else:
                 return
             if self._running is None:  # A call has turned the cancellation into its own error.

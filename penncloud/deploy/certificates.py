@@ -224,6 +224,9 @@ class Renewal:
                 count = await renew_certificates(self._environment, self._layout, self._topology())
             except ConfigurationError as error:
                 self.log.error("cannot renew certificates: {error}", error=str(error))
+            except Exception:  # noqa: BLE001 - the next attempt may succeed
+                if self._running is not None:
+                    self.log.failure("cannot renew certificates")
             else:
                 pause_s = CHECK_INTERVAL_S
                 if count:

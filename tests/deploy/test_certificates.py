@@ -175,6 +175,17 @@ class LocalClusterTests(SynchronousTestCase):
         self.successResultOf(renewal.stop())
         self.assertEqual(clock.getDelayedCalls(), [])
 
+    def test_renewal_goes_on_after_any_error(self):
+        layout, clock, answers = Layout.at(self.mktemp()), Clock(), []
+        renewal = Renewal(environment(clock), layout, answers.pop)
+        renewal.start()
+        clock.advance(0)
+        answers.append(self.topology(tls=True))
+        clock.advance(3600)
+        self.assertTrue((layout.tls / "admin.pem").exists())
+        self.assertEqual(len(self.flushLoggedErrors(IndexError)), 1)
+        self.successResultOf(renewal.stop())
+
     def test_without_tls(self) -> None:
         layout = Layout.at(self.mktemp())
         topology = self.topology(tls=False)
