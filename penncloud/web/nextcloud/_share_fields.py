@@ -77,6 +77,8 @@ class ShareFields:
                     400, "Visitors of a link can add files and edit texts, but not delete files."
                 )
             self.warnings.append("Visitors of a link cannot delete files.")
+        if sent & _ADD and sent & _READ and not self._entry.is_folder:
+            raise WebError(400, "Only folders can receive files.")
         if sent & _CHANGE and not sent & _READ:
             self.warnings.append("Visitors can edit texts only with the permission to view them.")
         bits = sent or (link_permissions(old) if old else _READ)

@@ -5,7 +5,7 @@ import json
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import NoSuchLink
-from tests.web.files.test_share_terms import TermsCase
+from tests.web.files.test_share_terms import SHARES, TermsCase
 
 
 class EditLinkTests(TermsCase):
@@ -51,6 +51,12 @@ class EditLinkTests(TermsCase):
             self.assertEqual((await self.change(link, note="Hi"))["permissions"], given, sent)
         self.assertEqual((await self.change(link, permissions=1))["permissions"], 1)
         self.assertEqual((await self.share(shareType=3, publicUpload="true"))["permissions"], 5)
+
+    async def test_viewing_and_adding_is_a_bad_request_for_a_file(self):
+        self.act_as("ann")
+        for sent in (5, 7):
+            fields = {"path": "/docs/a.txt", "shareType": 3, "permissions": sent}
+            self.assertEqual((await self.ocs_status("POST", SHARES, **fields))[0], 400)
 
     async def test_webdav_cannot_replace_a_file_through_it(self):
         link = await self.create(can_add=True)
