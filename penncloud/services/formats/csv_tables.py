@@ -90,15 +90,21 @@ def _fit(sample: str, separator: str) -> int:
 def _rows(text: str, separator: str) -> Iterator[Row]:
     end, spaces = re.escape(separator) + r"\n", "" if separator == " " else " *+"
     cell = re.compile(rf'(?:{spaces}"((?:[^"]++|"")*+)"{spaces}|([^{end}]*+))([{end}]|\Z)')
+    # Spreadsheets write up to a million empty rows, and callers can give way only after the others.
+    empty_rows = re.compile(rf"[ {end}]*\n")
     line = first_line = 1
+    at, ending = 0, "\n"
     cells: list[str] = []
-    for found in cell.finditer(text):
+    while ending and (found := cell.match(text, at)):
+        at = found.end()
         quoted, plain, ending = found.groups()
         cells.append(plain if quoted is None else quoted.replace('""', '"'))
         line += found[0].count("\n")
         if ending != separator:
             if any(each.strip() for each in cells):
                 yield Row(first_line, cells, separator)
+            elif empty := empty_rows.match(text, at):
+                at, line = empty.end(), line + empty[0].count("\n")
             first_line, cells = line, []
 
 
