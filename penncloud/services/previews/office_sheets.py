@@ -37,7 +37,7 @@ _FORMATS: Final = {
 }
 # Quoted text, an escaped character, a currency, padding, and colours or conditions.
 _LITERAL: Final = re.compile(
-    r'"([^"]*)"|\\(.)|\[\$([^]-]*)[^]]*\]|([$€£¥%])|[_*].|\[(?![hHmMsS]+\])[^]]*\]'
+    r'"([^"]*)"|\\(.)|\[\$([^]-]*+)[^]]*+\]|([$€£¥%])|[_*].|\[(?![hHmMsS]+\])[^]]*\]'
 )
 _DIGITS: Final = re.compile(r"[\s\0]*((?:[#0,]*[#0])?)(?:\.(0*)(#*))?[\s\0]*")
 _ESCAPED: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
@@ -89,7 +89,7 @@ def _open_document_cells(package: Package, row: Element, hidden: set[int]) -> di
 
 
 def _repeated_columns(element: Element, first: int) -> range:
-    count = int(element.get("number-columns-repeated", "1"))
+    count = max(0, int(element.get("number-columns-repeated", "1")))
     return range(first, min(first + count, _LAST_COLUMN + 1))
 
 
@@ -122,7 +122,9 @@ class _Workbook:
             is_hidden = each.get("hidden") in TRUE
             if each.tag == "col":
                 last = min(int(each.get("max", "0")), _LAST_COLUMN)
-                hidden.update(range(int(each.get("min", "1")), last + 1) if is_hidden else ())
+                hidden.update(
+                    range(max(1, int(each.get("min", "1"))), last + 1) if is_hidden else ()
+                )
                 continue
             number, column, cells = int(each.get("r", number + 1)), 0, {}
             for cell in each.findall("c"):
