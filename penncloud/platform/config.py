@@ -372,7 +372,7 @@ def cluster_section(document: Mapping[str, Any], where: str) -> Cluster:
 def parse_address(text: str) -> tuple[str, int]:
     """Parse `host:port`, with IPv6 addresses in brackets. Raises ConfigurationError."""
     host, colon, port = text.rpartition(":")
-    is_port = port.isdecimal() and 0 < int(port) <= _MAX_PORT
+    is_port = port.isdecimal() and len(port) < 100 and 0 < int(port) <= _MAX_PORT
     if not colon or not is_port or not host or "/" in host:
         raise ConfigurationError(f"{text!r} is not an address: expected host:port")
     return host.strip("[]"), int(port)
