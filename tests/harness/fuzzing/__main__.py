@@ -3,51 +3,43 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import hashlib
 import io
 import logging
 import multiprocessing
 import os
 import resource
-import signal
 import subprocess
 import sys
 import time
 import traceback
 from contextlib import redirect_stderr
+from functools import partial
 from pathlib import Path
 from random import Random
 
 from tests.harness.fuzzing.mutations import mutate, stretch
+from tests.harness.fuzzing.time_limits import LIMIT, TooSlow
 
 _MEMORY_BYTES = 1024 * 1024 * 1024
-_INPUT_CPU_S = 1.0
+_RUN_S = 3600
 # Part of the time for large inputs. They run without instrumentation, which would distort their cost.
 _STRETCHED_SHARE = 0.3
 _STAGES = ("guided", "stretched")
 _COUNT = "stat::number_of_executed_units:"  # as libFuzzer writes it
 
 
-class TooSlow(BaseException):
-    """Not an Exception, so that parsers do not catch it."""
-
-
-def _interrupt(*_):
-    raise TooSlow
-
-
 def _guarded(name, run, findings):
     """Return a function that runs an input, and saves the first one that fails at each place."""
     resource.setrlimit(resource.RLIMIT_AS, (_MEMORY_BYTES, _MEMORY_BYTES))
-    signal.signal(signal.SIGVTALRM, _interrupt)
 
-    def guarded(data):
+    def guarded(data, of_size=None, size=0):
         try:
-            signal.setitimer(signal.ITIMER_VIRTUAL, _INPUT_CPU_S)
-            try:
-                run(data)
-            finally:
-                signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+            if of_size:
+                LIMIT.check_growth(run, of_size, size)
+            else:
+                LIMIT.run(run, data)
         except (Exception, TooSlow) as error:  # noqa: BLE001
             frames = traceback.extract_tb(error.__traceback__)
             place = ([each for each in frames if "/penncloud/" in each.filename] or frames)[-1]
@@ -65,6 +57,7 @@ def _targets():
     from tests.harness.fuzzing.targets import TARGETS
 
     logging.disable()
+    gc.freeze()  # Otherwise an input would pay for a collection that visits all modules.
     return TARGETS
 
 
@@ -82,13 +75,19 @@ def _guided(name, target, seconds, directory):
     atheris.Fuzz()
 
 
+def _stretch(seed, data, size):
+    """With one seed, all sizes repeat the same piece."""
+    return stretch(Random(seed), data, size)
+
+
 def _stretched(name, target, seconds, directory):
     run, random = _guarded(name, target.run, directory / "findings"), Random()
     found = [each.read_bytes() for each in directory.glob(f"{name}/*")] or target.samples
     end, count = time.monotonic() + seconds, 0
     while time.monotonic() < end:
         data = mutate(random, random.choice((found, target.samples)))
-        run(stretch(random, data, target.max_bytes))
+        of_size = partial(_stretch, random.random(), data)
+        run(of_size(target.max_bytes), of_size, target.max_bytes)
         count += 1
     print(f"{_COUNT} {count}", file=sys.stderr, flush=True)
 
@@ -109,7 +108,7 @@ def _run_stage(options):
         function, share = _guided, 1 - _STRETCHED_SHARE
     else:
         targets, function, share = _targets(), _stretched, _STRETCHED_SHARE
-    seconds = max(1, round(options.seconds * share))
+    seconds = max(1, round((options.seconds or _RUN_S / len(targets)) * share))
     log, status = options.directory / "log", 0
     for name in options.targets or targets:
         for sample in targets[name].samples:
@@ -131,7 +130,9 @@ def _run_stage(options):
 def main():
     parser = argparse.ArgumentParser(prog="scripts/fuzz", description=__doc__)
     parser.add_argument("targets", nargs="*", help="names in targets.py (default: all)")
-    parser.add_argument("--seconds", type=int, default=200, help="for each target (default: 200)")
+    parser.add_argument(
+        "--seconds", type=int, help="for each target (default: its part of an hour)"
+    )
     parser.add_argument("--directory", type=Path, default=Path("build/fuzzing"))
     parser.add_argument("--stage", choices=_STAGES, help="run only one of the two stages")
     options = parser.parse_args()

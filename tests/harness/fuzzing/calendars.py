@@ -1,10 +1,11 @@
 """The target for calendar objects and files."""
 
 from contextlib import suppress
-from itertools import islice
+from itertools import count, islice
+from types import SimpleNamespace
 
-from twisted.internet.defer import Deferred
-from twisted.internet.task import Clock
+from attrs import evolve
+from twisted.internet.defer import Deferred, succeed
 from twisted.python.failure import Failure
 
 from penncloud.services.calendars.ical.calendar_files import CalendarFile
@@ -14,6 +15,7 @@ from penncloud.services.calendars.time_index import index_entries
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import BadObject
 from tests.harness.environment import environment
+from tests.harness.fuzzing.time_limits import LIMIT
 
 _ZONE = (
     b"BEGIN:VTIMEZONE\r\nTZID:Mine\r\nBEGIN:STANDARD\r\nDTSTART:16011025T030000\r\nTZOFFSETFROM:+0200\r\n"
@@ -32,6 +34,11 @@ SAMPLES = [
     )
 ]
 _MAY_2026 = 1_777_593_600, 1_780_272_000
+# On this clock each slice has ended, so the work gives way wherever it can.
+_PACED = evolve(
+    environment(SimpleNamespace(seconds=count().__next__)),
+    give_way=lambda: succeed(LIMIT.give_way()),
+)
 
 
 def calendar_object(given):
@@ -47,7 +54,7 @@ def calendar_object(given):
 def calendar_file(given):
     async def read():
         with suppress(BadObject):
-            file = await CalendarFile.read(environment(Clock()), given)
+            file = await CalendarFile.read(_PACED, given)
             return [each async for each in file.objects() if isinstance(each, CalendarObject)]
         return []
 
@@ -56,6 +63,7 @@ def calendar_file(given):
     if isinstance(results[0], Failure):
         results[0].raiseException()
     for content in results[0]:
+        LIMIT.give_way()
         _use(CalendarObject(content.data))
 
 

@@ -206,3 +206,12 @@ NOTEBOOKS = [
     b' "outputs": [{"output_type": "stream", "text": "a\\rb"}, {"data": {"text/html": "<p>a"}}]}]}',
     b'{"worksheets": [{"cells": [{"cell_type": "code", "input": ["a"], "outputs": [{"svg": "<svg/>"}]}]}]}',
 ]
+
+UNSUBSCRIBE_FIELDS = [
+    b"<mailto:a%2Bb@c.test?Subject=d%20e&body=f>, (g)\r\n <https://h.test:8443/i?j>, <http://[::1]/>"
+]
+ARC_CHAINS = [
+    b"ARC-Seal: i=1; a=rsa-sha256; cv=none; d=a.test; s=s; t=1; b=YQ==\r\n"
+    b"ARC-Message-Signature: i=1; a=rsa-sha256; c=relaxed; d=a.test; s=s; h=from;\r\n bh=YQ==; b=YQ==\r\n"
+    b"ARC-Authentication-Results: i=1; a.test; spf=pass\r\n"
+]

@@ -43,7 +43,7 @@ from penncloud.services.formats import addresses, csv_tables, rtf
 from penncloud.services.formats.archives import File
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.joining import people_lists
-from penncloud.services.mail.authentication import dkim, srs, sts_policies
+from penncloud.services.mail.authentication import arc, dkim, srs, sts_policies
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.junk.model import slots_of
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
@@ -62,6 +62,7 @@ from penncloud.services.mail.message import (
 )
 from penncloud.services.mail.message.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
+from penncloud.services.mail.unsubscribing import offer_of
 from penncloud.services.previews import documents, notebooks
 from penncloud.services.previews.tables import render_table
 from penncloud.services.push import protocol as push
@@ -73,7 +74,15 @@ from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.files import times
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _conditions, _parts
-from tests.harness.fuzzing import calendars, samples, shared_texts
+from tests.harness.fuzzing import (
+    calendars,
+    previews,
+    samples,
+    shared_texts,
+    typed_values,
+    web_requests,
+)
+from tests.harness.fuzzing.time_limits import LIMIT
 
 
 @frozen
@@ -265,6 +274,19 @@ def return_address(given):
         rewriting.original(rewriting.rewrite(sender).local)
 
 
+def list_unsubscribe(given):
+    fields = headers.Headers((("list-unsubscribe", given),))
+    if offer := offer_of(SimpleNamespace(folder="inbox"), fields):
+        assert re.fullmatch("(?i)(https?://[!-~]+)?", offer.link)
+        assert not re.search("[\r\n\0]", offer.address)
+
+
+def arc_chain(given):
+    chain = arc.Chain.of(dkim.split_fields(with_crlf(given + b"\r\n")))
+    with suppress(dkim.SignatureError):
+        assert chain.has_ended or len(chain.signatures()) == chain.length + 1
+
+
 def typed_recipients(given):
     typed_addresses.read_typed(_text(given))
 
@@ -278,11 +300,15 @@ def people_list(given):
 
 def contact_file(given):
     with suppress(BadImport):
-        for put in filter(None, read_contact_file(given, ContactReport(), 2026)):
+        for put in read_contact_file(given, ContactReport(), 2026):
+            LIMIT.give_way()
+            if put is None:
+                continue
             card = vcard.read_card(put.data)
             assert card.is_clean
             assert card.text("UID") == put.uid
             for version in VERSIONS:
+                LIMIT.give_way()
                 fields_of(vcard.read_card(as_version(put.data, version)))
 
 
@@ -496,5 +522,19 @@ TARGETS = {
         Target(recovery_key, [RecoveryKey(bytes(16)).text.encode()], 4 * _KIB),
         Target(push_endpoint, samples.PUSH_ENDPOINTS, 4 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
+        Target(list_unsubscribe, samples.UNSUBSCRIBE_FIELDS, 256 * _KIB),
+        Target(arc_chain, samples.ARC_CHAINS, 256 * _KIB),
+        Target(previews.office_file, previews.OFFICE_BODIES, 32 * _KIB),
+        Target(previews.formatted_number, previews.FORMATTED_NUMBERS, 4 * _KIB),
+        Target(previews.markdown_file, previews.MARKDOWN, 16 * _KIB),
+        Target(previews.linked_text, previews.MARKDOWN, 64 * _KIB),
+        Target(typed_values.typed_date, typed_values.DATES, 64 * _KIB),
+        Target(typed_values.typed_size, typed_values.SIZES, 64 * _KIB),
+        Target(typed_values.typed_address, typed_values.ADDRESSES, 16 * _KIB),
+        Target(typed_values.tsig_key, typed_values.TSIG_KEYS, 64 * _KIB),
+        Target(web_requests.http_head, web_requests.HEADS, 64 * _KIB),
+        Target(web_requests.accept_language, web_requests.LANGUAGES, 16 * _KIB),
+        Target(web_requests.link_preview, web_requests.LINKS, 8 * _KIB),
+        Target(web_requests.push_socket, web_requests.PUSH_MESSAGES, 6 * _KIB),
     )
 }

@@ -2,11 +2,16 @@
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.config import parse_address
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.standard_forms import standardize
 from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.vcard import read_card
+from penncloud.services.formats.csv_tables import read_rows
+from penncloud.services.previews import office_html
 from penncloud.services.push.protocol import retry_after_s
+from tests.harness.fuzzing.previews import office_files
 from tests.services.mail.message.test_parsing import calls_made_by
 
 
@@ -58,3 +63,17 @@ class FindingTests(SynchronousTestCase):
         for name, value in (("CN", "E"), ("ROLE", "CHAIR"), ("RSVP", "")):
             self.assertEqual(line.parameter(name), value)
             self.assertLess(calls_made_by(lambda name=name: line.parameter(name)), 100)
+
+    def test_port_with_thousands_of_digits(self):
+        self.assertRaises(ConfigurationError, parse_address, "a.test:" + "5" * 5000)
+
+    def test_empty_rows_of_a_table_cost_no_calls(self):
+        text = "a;b\n" + "; \r\n\n" * 5000 + ";c"
+        rows = [(each.line, each.cells) for each in read_rows(text)]
+        self.assertEqual(rows, [(1, ["a", "b"]), (10_002, ["", "c"])])
+        self.assertLess(calls_made_by(lambda: list(read_rows(text))), text.count("\n"))
+
+    def test_a_sheet_has_no_columns_before_the_first(self):
+        cells = b'<c number-columns-repeated="-5"/><c><p>a</p></c>'
+        _, _, sheet, *_ = office_files(b"<table-row>%b</table-row>" % cells)
+        self.assertIn(b'<th scope="col">A</th>', office_html.render(sheet))

@@ -1,0 +1,86 @@
+"""The targets for values that people type or paste."""
+
+from contextlib import suppress
+from zoneinfo import ZoneInfo
+
+from penncloud.deploy.dns import admin, rfc2136
+from penncloud.deploy.floating.orders import parse_floating
+from penncloud.platform import sizes
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n.locales import NEUTRAL, Locale, speaking
+from penncloud.services.base.text_index.dates import BadDate, parse_period
+from penncloud.services.contacts.csv_dates import Birthdays
+from penncloud.services.formats.folding import fold
+from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.identity.meeting_address import BadMeetingService, parse_meeting_service
+from penncloud.web.calendars._typed import read_day
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.later import later_time
+
+DATES = [
+    each.encode()
+    for each in (
+        *("2027-03-28T02:30+01:00", "9999-12-31", "31.1.2026", "3/4/80 1:00 PM", "2026年1月2日"),
+        *("1er févr. 1980", "March 3rd, 99", "29221,0", "--0229", "yesterday", "٢٠٢٦/٣"),
+    )
+]
+SIZES = [each.encode() for each in ("1.234,5 MB", "2GiB", "1e3 ko", "“none”", "1 000", "٢,٣")]
+ADDRESSES = [
+    b"192.0.2.50/24",
+    b"192.0.2.1, [2001:db8::1]",
+    b"ns.a.test#5353",
+    "<HTTPS://meet.bücher.test:8443/a%20b/?c#d>".encode(),
+]
+TSIG_KEYS = [
+    b'# a\nkey "b.test." { /* c */\r\n\talgorithm HMAC-SHA256; // d\n secret "YW Jj"; };\n'
+]
+
+_LOCALES = (
+    NEUTRAL,
+    Locale("de", "de-CH"),
+    Locale("en", "en-US"),
+    Locale("fr", "fr"),
+    Locale("en", "ja"),
+)
+_ZONE, _NOW = ZoneInfo("Europe/Berlin"), 1_800_000_000
+
+
+def typed_date(given):
+    text = given.decode(errors="replace")
+    read_day(text)
+    with suppress(WebError):
+        assert later_time("", text, _ZONE, _NOW) > _NOW
+    locale = _LOCALES[sum(given) % len(_LOCALES)]
+    with speaking(locale):
+        with suppress(BadDate):
+            start, end = parse_period(fold(text), _ZONE, _NOW, locale)
+            assert start < end
+        birthdays = Birthdays(2026, ImportNotes(), prefers_day_first=False)
+        birthdays.learn(text)
+        assert birthdays.read(1, text).isascii()
+
+
+def typed_size(given):
+    """A form shows a quota in a way that it accepts."""
+    with speaking(_LOCALES[sum(given) % len(_LOCALES)]):
+        try:
+            quota = sizes.parse_quota(given.decode(errors="replace"))
+        except sizes.BadSize:
+            return
+        shown = sizes.quota_message(quota)
+        assert sizes.quota_message(sizes.parse_quota(shown)) == shown
+
+
+def typed_address(given):
+    text = given.decode(errors="replace")
+    for parse in parse_floating, rfc2136._parse_server, lambda x: admin.parse_addresses([x]):
+        with suppress(ConfigurationError):
+            parse(text)
+    with suppress(BadMeetingService):
+        service = parse_meeting_service(text)
+        assert parse_meeting_service(service) == service
+
+
+def tsig_key(given):
+    with suppress(ConfigurationError):
+        assert rfc2136.parse_key(given.decode(errors="replace")).name.is_absolute()

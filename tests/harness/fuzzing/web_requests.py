@@ -1,0 +1,123 @@
+"""The targets for requests and WebSockets. Some use a web server in memory."""
+
+import json
+import re
+from contextlib import contextmanager, suppress
+from datetime import date
+from functools import cache
+
+from twisted.logger import globalLogPublisher
+from wsproto.events import TextMessage
+
+from penncloud.platform.http_head import HeadParser, InvalidHead
+from penncloud.platform.i18n import formats
+from penncloud.platform.i18n.catalogues import PSEUDO, languages
+from penncloud.platform.i18n.locales import choose_locale, speaking
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.contacts.regional import date_order
+from tests.harness.fuzzing import calendars
+from tests.rights.servers import Servers, Snapshot
+from tests.rights.sockets import PushClient
+from tests.rights.ways import Http, Login
+
+HEADS = [
+    b"\r\nPOST /a?b HTTP/1.1\r\nHost: a\r\nCookie: a=b; c\r\nContent-Length: 1\r\n\r\nx",
+    b"PUT / HTTP/1.1\r\ntransfer-encoding: Chunked\r\nExpect: 100-continue\r\n\r\n",
+]
+LANGUAGES = [
+    b"de, de-CH;q=0.9, en_US;q=0, *",
+    b"zh-Hant-TW,ar-EG;q=1.",
+    b"ca-ES-valencia,es-419,und",
+]
+LINKS = [
+    b"/calendar/event?uid=a&at=20260526T090000Z",
+    b"/calendar/default/events/a.ics?at=20260527",
+    b"/chat/c/general?m=0000000000000001&thread=%41",
+    b"/f/ada/0123456789abcdef",
+    b"/file/edit?id=ada/0123456789abcdef#a",
+]
+PUSH_MESSAGES = [
+    b"Ada@penncloud\ncorrect horse\nlisten notify_file_id",
+    b"\nYWRh.YWJj",
+    b"\x01\x81\0\0\0\0a\x89\x80\0\0\0\0\x80\x82\0\0\0\0da\x82\x81\0\0\0\0b\x88\x82\0\0\0\0\x03\xe8",
+]
+
+_PASSWORD = "correct horse"
+
+
+def _head(pieces):
+    parser, rest = HeadParser(), b""
+    with suppress(InvalidHead):
+        for piece in pieces:
+            head, rest = parser.parse(rest + piece)
+            if head:
+                return head
+    return None
+
+
+def http_head(given):
+    """The result does not depend on how the bytes arrive."""
+    size = 1 + len(given) // 20
+    assert _head([given]) == _head(given[at : at + size] for at in range(0, len(given), size))
+
+
+def accept_language(given):
+    locale = choose_locale(given.decode("latin-1"))
+    assert locale.language in (*languages(), PSEUDO)
+    with speaking(locale):
+        assert formats.number_text(1234.5, 1)
+        assert formats.date_text(date(2026, 5, 4), "yMMMEd") or not locale.region
+        assert formats.first_weekday() in range(7)
+        assert sorted(date_order()) in ([], ["d", "m", "y"])
+
+
+@cache
+def _server_with_login():
+    servers, login = Servers(Snapshot({})), Login("ada")
+    servers.wait(servers.cloud.accounts.create("ada", _PASSWORD))
+    calendar = servers.wait(servers.cloud.calendars.open("ada"))
+    servers.wait(calendar.put("a.ics", CalendarObject(calendars.SAMPLES[0])))
+    for request in "GET /login", f"POST /login name=ada&password={_PASSWORD}", "GET /account":
+        answer = Http(servers, login, request, {}).finish()
+        login.cookies.update(re.findall(r"(?i)set-cookie: ([^=]+)=([^;]*)", answer.head))
+        if answer.status == 200:
+            login.csrf = answer.find('name="csrf" content="([^"]*)"')
+    return servers, login
+
+
+@contextmanager
+def _serving():
+    """Yield the server and a login. Raise the first error that the server logs."""
+    servers, login = _server_with_login()
+    events = []
+    globalLogPublisher.addObserver(events.append)
+    try:
+        yield servers, login
+    finally:
+        globalLogPublisher.removeObserver(events.append)
+        servers.table.calls.clear()
+        servers.table.written.clear()
+    for event in events:
+        if "log_failure" in event:
+            event["log_failure"].raiseException()
+
+
+def link_preview(given):
+    """No link may fail the request, which also has those of other messages."""
+    body = json.dumps({"links": [given.decode(errors="replace")]})
+    with _serving() as (servers, login):
+        answer = Http(servers, login, f"POST /chat/previews {body}", {}).finish()
+    assert answer.status == 200, answer.summary
+
+
+def push_socket(given):
+    """The input is the lines of a client of `notify_push`, and also its frames."""
+    with _serving() as (servers, _):
+        client = PushClient(servers)
+        client.send(*map(TextMessage, given.decode(errors="replace").split("\n", 10)))
+        texts = client.texts(0.25)
+        client.close()
+        client = PushClient(servers)
+        client.exchange(given, lambda _: True)
+        client.close()
+    assert "authenticated" not in texts or _PASSWORD.encode() in given
