@@ -67,8 +67,8 @@ def office_files(body):
 
 def office_file(given):
     """The input is the XML in the files, whose checksums no mutation would pass."""
+    LIMIT.leave_reactor()
     for content in office_files(given):
-        LIMIT.give_way()
         # For these, `render_child` reports a damaged file.
         with suppress(ParseError, ValueError, LookupError, OverflowError, RecursionError):
             assert b"<" not in _OFFICE_TAG.sub(b"", office_html.render(content))
@@ -81,6 +81,7 @@ def formatted_number(given):
 
 
 def markdown_file(given):
+    LIMIT.leave_reactor()
     content = given.decode(errors="replace").replace("\0", "").encode()
     assert not _UNSAFE.search(texts.render("/files/a/b.md", content))
 

@@ -292,6 +292,7 @@ def typed_recipients(given):
 
 
 def people_list(given):
+    LIMIT.leave_reactor()
     with suppress(csv_tables.NotATable, people_lists.BadList):
         for each in people_lists.read_people(csv_tables.decode_table(given), ["cloud.test"]).people:
             assert each.problem or each.username or each.address
@@ -432,12 +433,14 @@ def text_file(given):
 
 
 def notebook(given):
+    LIMIT.leave_reactor()
     with suppress(notebooks.BadNotebook):
         assert "<script" not in notebooks.render_notebook(_text(given), lambda _, url: url)
 
 
 def document(given):
     """The input is a whole file, and also the XML in documents, whose checksums no mutation would pass."""
+    LIMIT.leave_reactor()
     contents = [("txt", given), ("html", given), ("fodt", given)]
     for parts in (["word/document.xml"], ["xl/sharedStrings.xml", "xl/worksheets/sheet1.xml"]):
         packed = BytesIO()

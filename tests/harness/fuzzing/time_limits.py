@@ -45,6 +45,11 @@ class TimeLimit:
                 raise TooSlow("the work does not end")
             self._set_timer(STEP_S)
 
+    def leave_reactor(self):
+        """A target calls this before work that the server does in a thread or in another process."""
+        if self._end_s is not None:
+            self._set_timer(_TOTAL_S)
+
     def check_growth(self, function, of_size, size):
         """Run the input `of_size(size)`. If that takes long, a byte must cost about as much as in less."""
         total_s = self.run(function, of_size(size))
