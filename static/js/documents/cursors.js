@@ -76,8 +76,10 @@ export function cursors(shared) {
     mount: (_, view) => shared.on("people", () => view.dispatch({ effects: peopleChanged.of(null) })),
   });
   let generation;
-  const sending = EditorView.updateListener.of(({ selectionSet, state }) => {
-    if (selectionSet || generation !== shared.generation) {
+  const sending = EditorView.updateListener.of(({ changes, selectionSet, startState, state }) => {
+    // When somebody else types at the cursor, it stays, and so gets another following character.
+    const { from, to } = startState.selection.main;
+    if (selectionSet || changes.touchesRange(from, to) || generation !== shared.generation) {
       const { anchor, head } = state.selection.main;
       ({ generation } = shared);
       shared.setCursor(shared.canEdit ? [generation, encode(shared.text, anchor), encode(shared.text, head)].join(" ") : "");
