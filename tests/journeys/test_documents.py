@@ -2,6 +2,7 @@
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.document_case import (
     DocumentJourney,
     run_in_editor,
@@ -20,6 +21,12 @@ class TogetherJourney(DocumentJourney):
         self.wait_for_text("# Plan\n\none\ntwo 😀 three", ann.page)
         expect(ann.page.get_by_role("button", name="Also here: dirk.d")).to_be_visible()
         expect(ann.page.locator('.other-caret[data-name="dirk.d"]')).to_be_visible()
+        # ann's cursor has stayed before the word that bob has typed there.
+        caret = "document.querySelector('.other-caret')?.getBoundingClientRect()"
+        distance = f"{caret}.left - view.coordsAtPos(18).left"
+        wait_for(
+            bob.page, lambda: run_in_editor(bob.page, f"Math.abs({distance}) < 3"), "ann's cursor"
+        )
         self.check_page(ann)
         for _ in "two 😀":
             ann.page.keyboard.press("Control+z")
@@ -46,12 +53,22 @@ class TogetherJourney(DocumentJourney):
             each.goto(url)
         self.wait_for_text("zero one\ntwo\nthree", ann.page, *pages)
 
-    def test_offline_typing_cursor_and_undo_outlast_a_renewal(self):
+    def test_offline_typing_cursor_and_undo_outlast_a_renewal_for_a_differing_checksum(self):
         ann, bob = self.open_together("one\ntwo\n", "rena.d", "reto.d")
         with self.offline(bob):
             self.type_at(bob.page, "Control+End", "3")
-            self.renew(ann.page)
+            # A deletion with this origin is not sent, so only the checksum can reveal it.
+            generation = run_in_editor(ann.page, "shared.generation")
+            run_in_editor(
+                ann.page, "shared.text.doc.transact(() => shared.text.delete(4, 4), shared)"
+            )
             self.type_at(ann.page, "Control+Home", "zero ")
+            wait_for(
+                ann.page,
+                lambda: run_in_editor(ann.page, "shared.generation") != generation,
+                "a new generation",
+            )
+            self.assertEqual(run_in_editor(ann.page, "shared.text.toString()"), "zero one\ntwo\n")
         self.wait_for_text("zero one\ntwo\n3", ann.page, bob.page)
         bob.page.keyboard.press("Control+z")
         bob.page.keyboard.type("4")
@@ -98,7 +115,7 @@ class TogetherJourney(DocumentJourney):
         expect(ann.page.get_by_text("A document can have up to")).to_be_visible()
         self.assertEqual(len(source(ann.page)), 4)
 
-    def test_thousands_of_replacements_at_once(self):
+    def test_thousands_of_replacements_and_a_long_paste_are_divided(self):
         (ann,) = self.open_together("a b\n" * 3000, "tess.d")
         changes = (
             "Array.from({length: 3000}, (_, i) => ({from: 4 * i, to: 4 * i + 1, insert: 'xy'}))"
@@ -106,3 +123,12 @@ class TogetherJourney(DocumentJourney):
         run_in_editor(ann.page, f"view.dispatch({{changes: {changes}}})")
         wait_for_state(ann.page, "saved")
         self.wait_for_file(ann, "xy b\n" * 3000)
+
+        run_in_editor(
+            ann.page,
+            "void (window.sizes = [], shared.text.doc.on('update', (x) => sizes.push(x.length)))",
+        )
+        changes = r"[{from: 0, insert: 'a long 😀\n'.repeat(12000)}, {from: 2, to: 15000}]"
+        run_in_editor(ann.page, f"view.dispatch({{changes: {changes}}})")
+        self.assertLess(max(ann.page.evaluate("sizes")), 100_000)
+        self.wait_for_file(ann, "a long 😀\n" * 12000 + "xy")

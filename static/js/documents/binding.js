@@ -5,6 +5,8 @@ import { toUtf8 } from "./bytes.js";
 
 // "Replace all" can make more changes than the server accepts in one update.
 const CHANGES_PER_UPDATE = 200;
+// While an update is being sent, the browser cannot answer the server's ping. On a slow network, a long paste would never arrive.
+const PIECE = /.{1,50000}/gsu;
 // NUL, and halves of surrogate pairs.
 const NO_TEXT = /[\0\p{Surrogate}]/gu;
 const REMOTE = { annotations: [Transaction.remote.of(true), Transaction.addToHistory.of(false)], filter: false };
@@ -50,15 +52,26 @@ function differences(old, text) {
 
 function share(changes, text) {
   const steps = [];
+  const rests = []; // of long insertions; they follow all deletions, which make room for them
+  let missing = 0;
   changes.iterChanges((fromA, toA, fromB, _toB, inserted) => {
+    const [first = "", ...others] = inserted.toString().match(PIECE) ?? [];
+    const from = fromB - missing;
     steps.push(() => {
-      text.delete(fromB, toA - fromA);
-      text.insert(fromB, inserted.toString());
+      text.delete(from, toA - fromA);
+      text.insert(from, first);
     });
+    let at = fromB + first.length;
+    for (const piece of others) {
+      rests.push([at, piece]);
+      at += piece.length;
+      missing += piece.length;
+    }
   });
   while (steps.length) {
     text.doc.transact(() => steps.splice(0, CHANGES_PER_UPDATE).forEach((step) => step()));
   }
+  rests.forEach(([at, piece]) => text.insert(at, piece));
 }
 
 function growsBeyond({ newDoc, startState }, maxBytes) {

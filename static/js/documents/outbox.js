@@ -41,7 +41,7 @@ export class Outbox {
   generation = "";
   /** Whether a closed tab would lose nothing. */
   isKept = true;
-  #updates = [];
+  #updates = []; // in Base64, because each change stores all of them
   #isFirstSent = false;
   #found = null; // what the storage had, for the outbox of another tab
 
@@ -58,7 +58,7 @@ export class Outbox {
     this.#found = kept(this.key);
     const { generation, updates } = JSON.parse(this.#found) ?? { updates: [] }; // Its tab may just have emptied it.
     this.generation = generation;
-    this.#updates = updates.map(fromBase64);
+    this.#updates = updates;
     return this;
   }
 
@@ -77,15 +77,15 @@ export class Outbox {
 
   add(generation, update) {
     this.generation = generation;
-    const canJoin = this.#updates.length > Number(this.#isFirstSent) && this.#updates.at(-1).length + update.length <= JOINED_BYTES;
-    this.#updates.push(canJoin ? Y.mergeUpdates([this.#updates.pop(), update]) : update);
+    const canJoin = this.#updates.length > Number(this.#isFirstSent) && 0.75 * this.#updates.at(-1).length + update.length <= JOINED_BYTES;
+    this.#updates.push(toBase64(canJoin ? Y.mergeUpdates([fromBase64(this.#updates.pop()), update]) : update));
     this.#store();
   }
 
   /** Return the message with the oldest update. */
   next() {
     this.#isFirstSent = true;
-    return { type: "update", generation: this.generation, update: toBase64(this.#updates[0]) };
+    return { type: "update", generation: this.generation, update: this.#updates[0] };
   }
 
   /** Remove the oldest updates. */
@@ -102,6 +102,6 @@ export class Outbox {
     if (this.isEmpty) {
       this.text = null;
     }
-    this.isKept = keep(this.key, this.isEmpty ? null : JSON.stringify({ generation: this.generation, updates: this.#updates.map(toBase64) }));
+    this.isKept = keep(this.key, this.isEmpty ? null : JSON.stringify({ generation: this.generation, updates: this.#updates }));
   }
 }
