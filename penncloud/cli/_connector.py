@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from typing import Final
 
 import msgspec
 
@@ -19,6 +20,8 @@ from penncloud.rpc.endpoints import address_text
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.table import Unavailable
 
+DATA_HINT: Final = "after `penncloud setup`: --data /var/lib/penncloud"
+
 
 class Connector:
     """Finds a cloud in its data directory, and reaches it over the network."""
@@ -33,7 +36,9 @@ class Connector:
         document = cluster_file.read(layout)
         if document is None:
             # Not a usage error, because a script may wait for a cluster that is starting.
-            raise Unavailable(f"no cluster in {layout.root}; use --data or --coordinators")
+            raise Unavailable(
+                f"no cluster in {layout.root}; use --data or --coordinators ({DATA_HINT})"
+            )
         cluster = read_cluster(layout)
         addresses = [address_text(entry.host, entry.port) for entry in document.coordinators]
         return msgspec.structs.replace(

@@ -65,6 +65,7 @@ class ExitCodeTests(SynchronousTestCase):
             code, error = self.run_with(*command, "--data", directory)
             self.assertEqual(code, expected, command)
             self.assertIn(directory, error)
+            self.assertIn("--data /var/lib/penncloud", error)
             self.assertEqual(len(error.splitlines()), 1)
 
     def test_invalid_address(self) -> None:

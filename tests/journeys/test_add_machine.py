@@ -20,7 +20,9 @@ class AddMachineJourney(Journey):
         shown = parse_token(page.locator("code.secret").inner_text())
         self.check_page(admin)
 
-        printed = parse_token(self.cluster.penncloud("node", "invite").stdout.decode().split()[-1])
+        output = self.cluster.penncloud("node", "invite").stdout.decode()
+        self.assertIn("--data /var/lib/penncloud", output)
+        printed = parse_token(output.split()[-1])
         self.assertEqual(printed.pin, shown.pin)
         page.get_by_role("button", name="Revoke invitation").first.click()
         expect(page.get_by_text("Invitation revoked.")).to_be_visible()

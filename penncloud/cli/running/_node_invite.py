@@ -75,6 +75,9 @@ def _invite(arguments: argparse.Namespace) -> int:
         ]
         if made.is_local:
             lines.append(HOW_TO_OPEN)
+        lines.append(
+            "To let systemd run the machine, join as root and add --data /var/lib/penncloud"
+        )
         return "\n".join([*lines, "Run this on the new machine:", "", made.command])
 
     return _run(arguments, act)

@@ -11,7 +11,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, add_command
-from penncloud.cli._connector import connector_of
+from penncloud.cli._connector import DATA_HINT, connector_of
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import end_orphans
 from penncloud.platform.environment import Environment
@@ -35,7 +35,7 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     layout = Layout.at(arguments.data)
     if not layout.etc.is_dir():
-        raise ConfigurationError(f"no cluster in {layout.root}; use --data")
+        raise ConfigurationError(f"no cluster in {layout.root}; use --data ({DATA_HINT})")
     return connector_of(arguments).run(lambda environment: _stop(environment, layout))
 
 

@@ -55,4 +55,5 @@ class MachineInvitationTests(ApiCase):
         page = (await browser.post("/admin/add-machine", {"password": "right"})).text
         [command] = re.findall(r'<code class="secret">(penncloud join \w+)<', html.unescape(page))
         self.assertEqual(messages.parse_token(command).pin, bytes(32))
+        self.assertIn("--data /var/lib/penncloud", page)
         self.assertNotIn(command, (await browser.get("/admin/add-machine")).text)
