@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Container, Iterator
+from functools import lru_cache
 from itertools import islice
 from typing import Final
 
@@ -63,7 +64,7 @@ class HeadedTable:
 
     def column_name(self, index: int) -> str:
         heading = "".join(self.header.cells[index : index + 1])[:100].strip()
-        return f"“{heading or index + 1}”"
+        return _quoted(heading or str(index + 1))
 
     def records(self, notes: ImportNotes, ignored: Container[int] = ()) -> Iterator[Record]:
         """Yield the rows below the headings. The cells of `ignored` columns are empty."""
@@ -192,3 +193,8 @@ def find_table(text: str, rate: Callable[[list[str]], int]) -> HeadedTable | Non
         elif (rating := rate(cells)) > max(best, has_addresses):
             header, best = row, rating
     return None if header is None else HeadedTable(text, header)
+
+
+@lru_cache(maxsize=MAX_COLUMNS)  # Readers ask for the name of a column at each of its cells.
+def _quoted(heading: str) -> str:
+    return tr("“{title}”", title=heading)

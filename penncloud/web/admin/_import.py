@@ -9,6 +9,8 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.i18n.catalogues import ENGLISH
+from penncloud.platform.i18n.locales import names_of
 from penncloud.services.formats.csv_tables import NotATable, decode_table
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.joining.feature import JoiningFeature
@@ -93,6 +95,14 @@ class ImportPages(AdminPages):
     ) -> bytes:
         # The links are not stored, so the page itself has to contain their file.
         links = base64.b64encode(report.as_csv()).decode() if is_done else ""
+        language = await self._cloud.settings.language() or ENGLISH
         return await self._long_page(
-            request, "import", entered=entered, report=report, is_done=is_done, links=links
+            request,
+            "import",
+            entered=entered,
+            report=report,
+            is_done=is_done,
+            links=links,
+            mail_language=language,
+            mail_language_name=names_of(language)[0],
         )

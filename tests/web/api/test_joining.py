@@ -192,13 +192,13 @@ class ImportTests(JoiningCase):
 
 
 class PageTests(JoiningCase):
-    async def post(self, browser, **fields):
+    async def post(self, browser, language="en", **fields):
         body = b"".join(
             b'--b\r\nContent-Disposition: form-data; name="%b"\r\n\r\n%b\r\n'
             % (name.encode(), value)
             for name, value in {"csrf": browser.csrf.encode(), **fields}.items()
         )
-        headers = {"content-type": "multipart/form-data; boundary=b"}
+        headers = {"content-type": "multipart/form-data; boundary=b", "accept-language": language}
         return await browser.send("POST", "/admin/import", body + b"--b--\r\n", headers)
 
     async def test_only_what_was_previewed_is_imported(self):
@@ -215,6 +215,23 @@ class PageTests(JoiningCase):
         page = (await self.post(admin, list=text.replace(b"\n", b"\r\n"), previewed=digest)).text
         self.assertIn("/reset?name=kim&amp;token=", page)
         self.assertIn("save it as CSV", (await self.post(admin, file=b"PK\x03\x04")).text)
+
+    async def test_preview_tells_if_the_mail_is_in_another_language_than_the_page(self):
+        admin = await self.console()
+
+        async def tells(language, **fields):
+            page = await self.post(admin, language, list=b"kim@x.example", **fields)
+            return "/admin/settings#language" in page.text
+
+        self.assertTrue(await tells("de", mail=b"on"))
+        self.assertFalse(await tells("de"))
+        self.assertFalse(await tells("en-GB", mail=b"on"))
+        await self.cloud.settings.change("admin", language="de")
+        self.assertFalse(await tells("de-AT", mail=b"on"))
+
+    async def test_notes_quote_a_column_as_the_language_does(self):
+        page = await self.post(await self.console(), "de", list=b"Benutzer;Post\nkim;k@x.example")
+        self.assertIn("„Post“", page.text)
 
     async def test_preview_has_the_notes_and_admits_guests_only_on_request(self):
         admin, file = (
