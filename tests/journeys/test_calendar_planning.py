@@ -136,6 +136,8 @@ class MovingJourney(CalendarCase):
             page.keyboard.press(key)
             expect(page.locator(f"{view} .ec-event .title")).to_be_visible()
             self.assertEqual(page.evaluate(CUT_TITLES), [])
+            if key == "w":  # Each number is below its weekday, however narrow that letter is.
+                expect(page.locator(".ec-col-head b").first).to_have_css("display", "block")
 
 
 class PlanningJourney(CalendarCase):
