@@ -120,6 +120,7 @@ def remedy_for(advice: str, servers: Sequence[Server], user: str) -> Remedy | No
             "let the cloud keep its records, or add by hand those that {command} lists",
             command=found[0],
         )
+        text = tr("{advice}. Name servers can remember earlier ones for some hours", advice=text)
         return evolve(_DNS, advice=text)
     return next((remedy for part, remedy in _REMEDIES.items() if part in advice), None)
 

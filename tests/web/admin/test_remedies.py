@@ -25,6 +25,10 @@ class RemedyTests(OverviewCase):
         texts = "\n".join(str(each.value) for each in nodes if isinstance(each, ast.Constant))
         self.assertEqual([each for each in _remedies._REMEDIES if each not in texts], [])
 
+    def test_records_that_look_wrong_may_only_be_remembered(self):
+        remedy = _remedies.remedy_for("`penncloud mail dns --domain x.org` shows them", [], "admin")
+        self.assertIn("Name servers can remember earlier ones", remedy.advice)
+
     async def test_a_server_with_an_agent_is_started_by_a_button(self):
         self.add_dead("smtp")
         self.assertNotIn("/start", await self.finding("smtp-2:down"))

@@ -147,8 +147,9 @@ class RecordChecker:
         servers = await self._dns.mail_servers(self._domain)
         excluded = ", ".join(host for _, host in servers if not policy.allows(host))
         if excluded and policy.mode == "enforce":
-            return "wrong", (
-                f"the policy forbids mail to {excluded}: list all servers in mta_sts_mx in [cluster]"
+            return "wrong", tr(
+                "the policy forbids mail to {hosts}: list all servers in mta_sts_mx in [cluster]",
+                hosts=excluded,
             )
         texts = await self._dns.texts(name)
         return ("ok", "") if parse_record(texts) == policy.id else _compare("", texts)

@@ -8,6 +8,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient
+from penncloud.platform.i18n import Message
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.services.mail.authentication.dns_records import RecordCheck, RecordChecker
 from tests.services.dns_zone import Zone
@@ -179,5 +180,6 @@ class RecordCheckerTests(TestCase):
         self.publish(mx=(20, "backup.provider.org"))
         _, text = await self.mta_sts()
         self.assertIn("forbids mail to backup.provider.org", text.found)
+        self.assertIsInstance(text.found, Message)
         _, text = await self.mta_sts(mta_sts_mx=["mail.x.org", "*.provider.org"])
         self.assertEqual(text.status, "missing")
