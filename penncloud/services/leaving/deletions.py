@@ -245,6 +245,11 @@ class Deletions:
                     name=name,
                 )
             )
+            texts.append(
+                tr(
+                    "Members cannot open the address books that a group gets: these are only in its export."
+                )
+            )
         return Listed.of(texts, " ")
 
     def inheritance(self) -> Inheritance:

@@ -50,6 +50,7 @@ class LeavingCommandTests(SynchronousTestCase):
         self.command(0, "group", "set", "lab", "--folder")
         told = self.command(0, "user", "delete", "leavy", "--yes", "--transfer-to", "Lab")
         self.assertIn("All members of lab can then read the files of leavy", told)
+        self.assertIn("only in its export", told)
         self.assertIn(
             "Exported lab", self.command(0, "user", "export", "lab", self.directory / "a.zip")
         )
