@@ -20,6 +20,7 @@ from penncloud.services.backups.storage.one_owner import (
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.cloud import FEATURES, Cloud
+from penncloud.services.identity.groups import find_group
 
 
 def add_owner_options(parser: argparse.ArgumentParser) -> None:
@@ -72,6 +73,8 @@ def restore_owner(
         done = parts.values()
         if folder and not any(each.restored or each.present or each.failed for each in done):
             progress.print(f"The backup has nothing in the folder “{'/'.join(folder)}” of {owner}.")
+            if folder[0] != owner and await find_group(cloud.table, owner):
+                progress.print(f"Paths in the team folder begin with “{owner}/”.")
             return FAILED
         return FAILED if any(each.failed for each in done) else DONE
 
