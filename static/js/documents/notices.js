@@ -1,6 +1,6 @@
 // Tells whether everything is saved, and gives the user the text that cannot be.
 
-import { trc } from "../i18n.js";
+import { shortcutKey, trc } from "../i18n.js";
 import { postJson } from "../http.js";
 import { showNotice } from "../notice.js";
 import { keep, kept, keptKeys } from "./outbox.js";
@@ -110,7 +110,7 @@ export function showNotices(shared) {
   // The others would get unconfirmed edits only when this browser opens the document again.
   addEventListener("beforeunload", (event) => shared.hasUnconfirmed && event.preventDefault());
   addEventListener("keydown", (event) => {
-    if ((event.ctrlKey || event.metaKey) && !event.altKey && !event.shiftKey && event.key === "s") {
+    if ((event.ctrlKey || event.metaKey) && !event.altKey && !event.shiftKey && shortcutKey(event) === "s") {
       event.preventDefault();
       showNotice(root.dataset.savesItself);
     }

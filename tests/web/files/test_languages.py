@@ -24,6 +24,14 @@ class PageTests(CommentCase):
         login = Login("ann", PASSWORD, cookies={SESSION_COOKIE: self.sessions["ann"].cookie})
         return Http(self.servers, login, f"GET {path}", {"accept-language": language}).finish().body
 
+    def test_unsaved_edits_are_named_for_the_owner(self):
+        self.do(self.cloud.people.note_browser("ann", "de", ""))
+        self.editor("ann").type("three")
+        self.wait()
+        self.put(b"\0\0\0\xff\x01")
+        self.settle()
+        self.assertIn("a (letzte Änderungen).md", self.page("/files/Lab", "en"))
+
     def foreign_editor(self, user):
         target = f"/file/document/{self.document_id}/socket"
         cookie = f"{SESSION_COOKIE}={self.sessions[user].cookie}"

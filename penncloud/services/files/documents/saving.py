@@ -18,7 +18,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import speaking, tr, translate, trc
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
@@ -194,9 +194,11 @@ class Saver:
     async def _save_copy(self, file: Entry) -> None:
         """Keep the unsaved edits of a file that is no longer a text."""
         cut = self._cut
+        with speaking(await self._trees.storage.common.locales.of(cut.head.owner)):
+            remark = translate(trc("in the name of a file", "last edits"))
         await Uploads(self._trees.as_owner(cut.head.owner, self._actor())).write_file(
             file.folder,
-            numbered_name(file.name, "last edits"),
+            numbered_name(file.name, remark),
             cut.text.encode(),
             keep_both=True,
             upload_id=f"{cut.head.generation}{cut.position}",

@@ -17,6 +17,7 @@ import {
   standardKeymap,
   undo,
 } from "../../../vendor/editor/libraries.mjs";
+import { shortcutKey } from "../../i18n.js";
 import { indentItems, insertRule, setHeading, toggleCodeBlock, toggleDone, toggleList, toggleQuote } from "./blocks.js";
 import { choosePictures, clipboard } from "./clipboard.js";
 import { context, copyTemplate, isFormatted } from "./context.js";
@@ -128,7 +129,7 @@ const nativeFormats = EditorView.domEventHandlers({
 /** Take the browser's keys for finding and printing on the whole page, since the browser only knows the lines in view. */
 function takePageKeys(view) {
   addEventListener("keydown", (event) => {
-    const command = { f: openFind, p: printDocument }[event.key?.toLowerCase()];
+    const command = { f: openFind, p: printDocument }[shortcutKey(event).toLowerCase()];
     const isInFront = () => view.dom.offsetParent && !document.querySelector(":modal");
     if (command && (isApple ? event.metaKey : event.ctrlKey) && !event.shiftKey && !event.altKey && isInFront()) {
       event.preventDefault();
