@@ -22,7 +22,7 @@ _VOLATILE = ("last_used", "last_login")
 _ETAGS = b'<propfind xmlns="DAV:"><prop><getetag/><displayname/></prop></propfind>'
 
 
-class _Reader(dict):
+class Reader(dict):
     """The responses to the requests of a user, by their paths."""
 
     def __init__(self, cloud, token):
@@ -39,11 +39,13 @@ class _Reader(dict):
 def _stable(fields):
     if "://" in str(fields.get("url")):  # The port changes.
         fields["url"] = fields["url"].split("/", 3)[3]
+    if fields.get("name") == "hana":  # A restore changes her scheduled mail.
+        fields.pop("storage", None)
     return {key: value for key, value in fields.items() if key not in _VOLATILE}
 
 
 def survey_api(cloud, secrets):
-    found = {name: _Reader(cloud, token) for name, token in secrets["tokens"].items()}
+    found = {name: Reader(cloud, token) for name, token in secrets["tokens"].items()}
     for reader in found.values():
         for path in _OWN:
             reader.read(path)

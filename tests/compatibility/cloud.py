@@ -14,6 +14,7 @@ import time
 from base64 import b64encode
 from functools import partialmethod
 from pathlib import Path
+from urllib.parse import urlencode
 
 from tests.processes.cluster import ROOT, RunningCluster, program_environment
 from tests.processes.ports import free_base_port, port_options
@@ -45,6 +46,14 @@ def password_of(name):
 
 def digest(content):
     return f"{len(content)} bytes {hashlib.sha256(content).hexdigest()[:16]}"
+
+
+def post_form(user, path, fields):
+    """Post a form as a script does, and return the body of the response."""
+    headers = {"content-type": "application/x-www-form-urlencoded", "origin": user.url}
+    answer = user.request("POST", path, [urlencode(fields).encode()], headers)
+    assert answer.status < 400, answer
+    return answer.body.decode()
 
 
 class Cloud(contextlib.ExitStack):

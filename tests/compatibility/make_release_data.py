@@ -22,9 +22,11 @@ from urllib.parse import urlencode
 from pyotp import TOTP
 
 from penncloud.services.files.tree.entries import ROOT
-from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of
+from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of, post_form
+from tests.compatibility.daily_data import fill_daily
 from tests.compatibility.survey import LINK_PASSWORD, differences, messages, survey
 from tests.compatibility.team_data import fill_teams
+from tests.processes.cluster import ROOT as CHECKOUT
 from tests.services.identity.software_passkey import SoftwarePasskey
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -42,6 +44,7 @@ _OWN_SETTINGS = {
         "cluster.acme_email=“admin@example.org”\xa0",
     ),
     (0, 4): ("cluster.max_message_bytes=5000000",),
+    (0, 5): ("cluster.max_message_bytes=5000000",),
 }
 
 
@@ -52,6 +55,8 @@ def main(version, commit):
         code.mkdir()
         archive = subprocess.check_output(["git", "archive", commit])
         subprocess.run(["tar", "x", "-C", code], input=archive, check=True)
+        # Git lacks the browser libraries, without which the editor's page does not open.
+        shutil.copytree(CHECKOUT / "static/vendor", code / "static/vendor", dirs_exist_ok=True)
         shutil.copy(code / "etc/penncloud.example.toml", directory / "example.toml")
         with Cloud(directory, code) as cloud:
             settings = (*_SETTINGS, *_OWN_SETTINGS.get(release, ()))
@@ -124,6 +129,8 @@ def fill(cloud, release):
         result["second_factors"] = _add_second_factors(bob)
     if release >= (0, 4):
         result |= fill_teams(cloud, result["logins"])
+    if release >= (0, 5):
+        result |= fill_daily(cloud, result)
 
     def is_queue_idle():
         items = json.loads(cloud.run_all("mail queue --json")[0])["queue"]
@@ -132,14 +139,6 @@ def fill(cloud, release):
     wait_until(is_queue_idle, "the queue is busy", PATIENCE_S)
     result["links"] = messages(alice, "/mail") | messages(alice, "/mail/sent")
     return result
-
-
-def post_form(user, path, fields):
-    """Post a form as a script does, and return the body of the response."""
-    headers = {"content-type": "application/x-www-form-urlencoded", "origin": user.url}
-    answer = user.request("POST", path, [urlencode(fields).encode()], headers)
-    assert answer.status < 400, answer
-    return answer.body.decode()
 
 
 def _listed(user, folder, name):

@@ -67,7 +67,7 @@ def fill_teams(cloud, logins):
         each.patch("/notifications/settings", missed_mail="off")
     alice.patch("/notifications/settings", levels={"mail": "silent"})
     alice.patch("/notifications/settings", quiet_from="22:00", quiet_until="07:00")
-    alice.patch("/account/profile", time_zone="Europe/Berlin", photo=_picture("teal"))
+    alice.patch("/account/profile", time_zone="Europe/Berlin", photo=picture("teal"))
     _fill_group(cloud, alice, bob, app)
     _fill_calendars(alice, bob, app)
     _fill_contacts(alice, app)
@@ -81,7 +81,7 @@ def fill_teams(cloud, logins):
     }
 
 
-def _picture(color):
+def picture(color):
     file = BytesIO()
     Image.new("RGB", (40, 30), color).save(file, "PNG")
     return b64encode(file.getvalue()).decode()
@@ -190,7 +190,7 @@ def _fill_contacts(alice, app):
         addresses=[{"street": "Große Straße 1", "city": "Köln"}],
         birthday="1990-03-12",
         groups=["Friends"],
-        photo=_picture("orange"),
+        photo=picture("orange"),
     )
     card = _CARD.replace("\n", "\r\n").encode()
     app.request("PUT", "/addressbooks/alice/default/taro.vcf", card, content_type="text/vcard")

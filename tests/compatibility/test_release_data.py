@@ -14,8 +14,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import read_file
 from penncloud.platform.toml_files import warn
 from penncloud.taps._options import role_options
-from tests.compatibility.cloud import Api, App, Cloud, digest, password_of
-from tests.compatibility.make_release_data import RELEASES, post_form
+from tests.compatibility.cloud import Api, App, Cloud, digest, password_of, post_form
+from tests.compatibility.make_release_data import RELEASES
 from tests.compatibility.survey import differences, messages, survey
 from tests.compatibility.team_data import example_mail
 from tests.processes.user import RequestFailed
@@ -24,7 +24,7 @@ from tests.waiting import PATIENCE_S, wait_until
 
 def without_renewed(data):
     """Remove what a restore changes, so that apps read folders again: UIDVALIDITY and ETags of folders."""
-    renewed = r'UIDVALIDITY \d+|(?<=[0-9a-f]{24}|[0-9a-f]{20}team)-\d+(?=\\")'
+    renewed = r'UIDVALIDITY \d+|(?<=[0-9a-f]{24}|[0-9a-f]{20}team)-\d+(?=[-a-z]*\\")'
     return json.loads(re.sub(renewed, "", json.dumps(data)))
 
 
