@@ -108,3 +108,11 @@ class OtherRouteTests(MailCase):
         self.assertEqual((await self.bob.get("/files/Old/")).status, 200)
         await self.bob.post("/file/delete", fields)
         self.assertEqual((await self.bob.get("/files/Old/")).status, 404)
+
+    async def test_the_editor_has_the_text_and_its_etag_for_scripts(self):
+        home = self.frontend.context.cloud.files.home("bob")
+        file = await home.create_file(ROOT, "a.md", b"</textarea></noscript>")
+        page = (await self.bob.get("/file/edit?folder=root&name=a.md")).text
+        self.assertIn("data-document=", page)
+        self.assertIn(f'data-folder="root" data-name="a.md" data-etag="{file.etag}"', page)
+        self.assertIn("autofocus>\n&lt;/textarea&gt;&lt;/noscript&gt;</textarea>", page)

@@ -9,7 +9,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Guest, User
 from penncloud.services.files.home.addresses import Address
-from penncloud.services.files.home.notes import MAX_NOTE_BYTES
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Note
 from penncloud.services.files.shares.links import OpenLink
 from penncloud.services.files.tree.entries import Entry
 from penncloud.web.core.context import WebContext
@@ -21,10 +21,14 @@ from penncloud.web.files._entries import url_of
 _MARKDOWN: Final = (".md", ".markdown")
 
 
-async def user_editor(context: WebContext, request: WebRequest, address: Address) -> bytes:
-    """Raises FilesError."""
+async def user_editor(
+    context: WebContext, request: WebRequest, address: Address, note: Note | None
+) -> bytes:
+    """The page has the text of `note` for scripts. Raises FilesError."""
     document = await context.cloud.documents.open_file(User(request.login.name), address)
-    return _page(context, request, document, token="", close_url=url_of(document.folder.names))
+    return _page(
+        context, request, document, token="", close_url=url_of(document.folder.names), note=note
+    )
 
 
 async def guest_editor(
@@ -36,7 +40,7 @@ async def guest_editor(
         document = await context.cloud.documents.open_file(guest, Address(opened.owner, file.id))
     except NotEditable as error:
         raise WebError(409, sentence(error)) from error
-    return _page(context, request, document, token=guest.token, close_url=close_url)
+    return _page(context, request, document, token=guest.token, close_url=close_url, note=None)
 
 
 def _page(
