@@ -41,7 +41,7 @@ class DelayedMail(Workload):
     subject of its message, and the result False means that it was refused.
     """
 
-    name = "delayed mail"
+    name = "delayed-mail"
 
     def __init__(self, rng: random.Random, prefix: str = "") -> None:
         super().__init__(rng, prefix)
