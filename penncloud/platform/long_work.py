@@ -20,6 +20,7 @@ import heapq
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import contextmanager
+from contextvars import copy_context
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -64,6 +65,14 @@ async def paced(environment: Environment, items: Iterable[_T]) -> AsyncIterator[
     for item in items:
         await pace.step()
         yield item
+
+
+async def threaded(environment: Environment, items: Iterable[_T]) -> AsyncIterator[_T]:
+    """Like `paced`, for a generator whose single steps can be long. It runs in a thread."""
+    context, parts = copy_context(), chunks(items)
+    while part := await environment.run_in_thread(lambda: context.run(lambda: next(parts, []))):
+        async for item in paced(environment, part):
+            yield item
 
 
 def chunks(items: Iterable[_T], size: int = CHUNK_ITEMS) -> Iterator[list[_T]]:

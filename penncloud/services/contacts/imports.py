@@ -18,7 +18,7 @@ from attrs import evolve
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, translate
-from penncloud.platform.long_work import paced
+from penncloud.platform.long_work import paced, threaded
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
@@ -76,10 +76,12 @@ async def import_contacts(
     environment, report = book.environment, ImportReport()
     year = datetime.fromtimestamp(environment.now(), UTC).year
     large = await _large_cards(book, data)
-    earlier = await _imported_earlier(book, data, year)
+    is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(_with_codec(data)[0])
+    earlier = await _imported_earlier(book, data, year) if is_table else {}
+    steps = threaded if is_table else paced  # One row can be the whole table.
 
     async def puts() -> AsyncIterator[Put]:
-        async for put in paced(environment, read_file(data, report, year, large, earlier)):
+        async for put in steps(environment, read_file(data, report, year, large, earlier)):
             if put is not None:
                 yield put
                 on_progress(report.added + report.known)
@@ -110,9 +112,9 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
 
 async def _imported_earlier(book: AddressBook[Read], data: bytes, year: int) -> dict[int, str]:
     """Return the UIDs of the contacts that release 0.4 has made of a table, by their lines."""
-    if not book.collection.count or len(data) > MAX_TABLE_BYTES or _has_cards(_with_codec(data)[0]):
+    if not book.collection.count:
         return {}
-    rows = [each async for each in paced(book.environment, _earlier_uids(data, year)) if each[1]]
+    rows = [x async for x in threaded(book.environment, _earlier_uids(data, year)) if x[1]]
     found: dict[int, str] = {}
     for start in range(0, len(rows), _CHUNK_CARDS):
         chunk = rows[start : start + _CHUNK_CARDS]
