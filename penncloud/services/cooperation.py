@@ -118,5 +118,8 @@ class SharedDocuments(Protocol):
     async def find(self, audience: str, urls: Iterable[str]) -> Document | None:
         """Return the first of some documents that still exists and is shared with an audience."""
 
+    async def rename_audience(self, old: str, new: str) -> None:
+        """Share the documents of an audience with its new name instead. This can be repeated."""
+
     async def audience_changed(self, prefix: str) -> None:
         """Make open editors check their rights, after people may have left the audiences with a prefix."""

@@ -37,8 +37,10 @@ from penncloud.services.calendars.time_index import add_days
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
+    FROM_CONTACTS,
     LINK,
     SEPARATOR,
+    SOURCE,
     TITLE,
     BusyTimes,
     CalendarView,
@@ -74,6 +76,14 @@ _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 def busy_item(collection: Collection) -> str:
     """Return the item whose grant shows only the busy times of a calendar."""
     return f"{collection.id}:busy"
+
+
+def is_withheld(collection: Collection, *, is_of_group: bool) -> bool:
+    """Return whether a calendar has birthdays from address books that nobody can open.
+
+    Version 0.4 makes one for a group that inherits contacts.
+    """
+    return is_of_group and collection.properties.get(SOURCE) == FROM_CONTACTS
 
 
 def link_position(owner: str, secret: str) -> str:
@@ -286,6 +296,8 @@ class Calendars:
         right, group = await both(
             grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
         )
+        if is_withheld(collection, is_of_group=bool(group)):
+            return None
         # Version 0.4 lets managers share with themselves, and does not store who has made a share.
         has_managed = group is not None and user in (*group.managers, *group.former_managers)
         if has_managed and right > member_right(group, user):

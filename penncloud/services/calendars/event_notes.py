@@ -49,6 +49,7 @@ from penncloud.services.cooperation import Document, DocumentFolder, SharedDocum
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.audiences import AudienceSource
 from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.rows import is_reserved
 
 _ATTEMPTS: Final = 4
 _CLOCK_SKEW_S: Final = 5.0
@@ -189,6 +190,13 @@ class EventAudiences(AudienceSource):
             return set()
         host = (await self._addresses.route(organizer_of(item.content), owner)).user
         routes = await self._addresses.routes(local, host or owner)
+        # The address of somebody who has left leads to the heir, whom nobody has invited.
+        if not host:
+            routes.pop(organizer_of(item.content), None)
+        for address, route in list(routes.items()):
+            name = address.partition("@")[0].partition("+")[0]
+            if route.users and name != route.user and await is_reserved(self._common.table, name):
+                del routes[address]
         users = {user for route in routes.values() if not route.user for user in route.users}
         since = listed_since((each for each in routes if routes[each].user), item.notes, inf)
         reads = (find_account(self._common.table, routes[each].user) for each in since)

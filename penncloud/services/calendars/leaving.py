@@ -22,6 +22,7 @@ from penncloud.services.calendars.ical.alarms import has_alarms_of, seen_by, wit
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.importing import add_missing
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -41,6 +42,7 @@ from penncloud.services.collections.collections import (
     batches,
 )
 from penncloud.services.common import Common
+from penncloud.services.cooperation import SharedDocuments
 
 _AT_ONCE: Final = 200
 
@@ -92,6 +94,7 @@ async def _subscription_lines(views: list[CalendarView[Manage]]) -> AsyncIterato
 async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
     """Copy each calendar with its shares to a new one of the heir, without the private objects."""
     items: dict[str, str] = {}
+    keys: dict[str, str] = {}
     meetings: list[tuple[CalendarView[Manage], str]] = []
     for view in await _with_own_objects(calendars, owner):
         with speaking(await common.locales.of(heir)):
@@ -101,7 +104,10 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         puts = list[Put]()
         async for item in view.items():
             if not item.content.is_private:
-                puts.append(target.as_put(item.name, item.content, item.notes))
+                notes = dict(item.notes)
+                if key := notes.get(AUDIENCE_KEY):
+                    notes[AUDIENCE_KEY] = keys[key] = inherited_key(key, heir)
+                puts.append(target.as_put(item.name, item.content, notes))
                 if ORGANIZER in item.notes:
                     meetings.append((view, item.name))
             if len(puts) == _AT_ONCE:
@@ -112,6 +118,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
     await common.grants.hand_over(FEATURE, owner, heir, items)
+    documents = common.offered(SharedDocuments)
+    for old_key, new_key in keys.items():
+        await documents.rename_audience(audience_name(old_key), audience_name(new_key))
     # The heir continues these meetings. If they stayed here, deleting the owner would cancel them.
     for view, name in meetings:
         await retry_on_conflict(view.write)([Delete(name)])

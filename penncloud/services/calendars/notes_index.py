@@ -2,7 +2,7 @@
 
 Such an event has the key of an audience in its `Item.notes`, which no app can write. It is `OWNER:RANDOM`,
 so no other event gets it by having the same UID. It stays when the event moves to another calendar of its
-owner or its series is split.
+owner or its series is split. An heir gets it under their own name.
 """
 
 from __future__ import annotations
@@ -27,6 +27,10 @@ def document_urls(content: CalendarObject) -> list[str]:
 
 def owner_of(key: str) -> str:
     return key.partition(":")[0]
+
+
+def inherited_key(key: str, heir: str) -> str:
+    return f"{heir}:{key.partition(':')[2]}"
 
 
 def audience_name(key: str) -> str:

@@ -23,6 +23,7 @@ from penncloud.services.calendars.calendars import (
     FEATURE,
     Calendars,
     busy_item,
+    is_withheld,
     link_position,
 )
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
@@ -199,6 +200,8 @@ class CalendarSharing:
             if is_linked and await is_active(self._common.table, each):
                 shows_all = each.properties.get(_LINK_RIGHT) == "read"
                 is_of_group = not await self._common.accounts.exists(owner)
+                if is_withheld(each, is_of_group=is_of_group):
+                    break
                 return self._calendars.for_visitor(
                     each, shows_details=shows_all, is_of_group=is_of_group
                 )

@@ -61,6 +61,7 @@ class ContactsFeature(Feature):
         self.books = AddressBooks(common)
         self.contacts = Contacts(common, self.books)
         self._locales = common.locales
+        self._groups = common.groups
         self._birthdays = common.offered(BirthdayCalendar)
         self._found: RowCache[tuple[str, str], Listing] = RowCache(
             common.table, _KEPT_BYTES, common.environment.now
@@ -70,6 +71,8 @@ class ContactsFeature(Feature):
         return {CLEANUP: self.contacts.clean_up, BIRTHDAYS: self.copy_birthdays}
 
     async def copy_birthdays(self, owner: str) -> None:
+        if await self._groups.find_all([owner]):
+            return  # Its members cannot open the address books that a group inherits.
         found = set[tuple[str, int, int, int]]()
         for book in await self.books.own(owner):
             entries = book.stored().index(BIRTHDAY_CODEC, BY_BIRTHDAY, f"{BY_BIRTHDAY}~")

@@ -91,6 +91,16 @@ class AudienceDocuments(SharedDocuments):
                     return self._document(owner, found[1])
         return None
 
+    @retry_on_conflict
+    async def rename_audience(self, old: str, new: str) -> None:
+        index = AUDIENCE_INDEX.open(self._trees.table)
+        source, target = await index.read_many((FOLDERS[old], FOLDERS[new]))
+        if source.value:
+            for owner, folder_id in source.value:
+                await self._trees.grants.rename_audience(FILES, owner, folder_id, old, new)
+            folders = [*source.value, *(target.value or ())]
+            await index.mutate([*source.replace(None), *target.replace(folders)])
+
     async def audience_changed(self, prefix: str) -> None:
         # The rights have ended already, so the caller's change must not fail.
         with suppress(Unavailable, StorageFailed):

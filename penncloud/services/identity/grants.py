@@ -416,6 +416,15 @@ class Grants:
             feature, Grant(now, True, owner, item, AUDIENCE, True, terms=terms, audience=audience)
         )
 
+    async def rename_audience(
+        self, feature: str, owner: str, item: str, old: str, new: str
+    ) -> None:
+        """Change the grant of an item to the audience `old`, if it has one. Raises Conflict."""
+        row, given = self._open(feature, owner)
+        slot = await row.read(given[item, _GROUP + AUDIENCE])
+        if slot.value and slot.value.audience == old:
+            await row.mutate(slot.replace(msgspec.structs.replace(slot.value, audience=new)))
+
     async def wake_watchers(self, feature: str, owner: str, item: str) -> None:
         """Write the grant to an audience again, because its people are not in the `watched_rows`."""
         row, given = self._open(feature, owner)

@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.editing import Scope
 from penncloud.services.calendars.event_notes import can_add_notes
@@ -28,7 +29,14 @@ from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
 from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.web.calendars._attendees import guests_of, with_refusals
-from penncloud.web.calendars._listing import event_path, lasting_path, listed_of, local
+from penncloud.web.calendars._listing import (
+    event_path,
+    is_invitation,
+    lasting_path,
+    listed_of,
+    local,
+    yields_to_invitations,
+)
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
@@ -126,6 +134,7 @@ class EventPages(Pages):
             item=item,
             event=event,
             listed=listed,
+            copies=await self._copies(opened),
             place=place,
             description=description,
             meeting=meeting,
@@ -144,6 +153,19 @@ class EventPages(Pages):
             can_answer=can_edit and bool(opened.answer) and event.word("STATUS") != "CANCELLED",
             can_delete=view.can_write and (not item.is_masked or view.can_manage),
         )
+
+    async def _copies(self, opened: Opened) -> list[tuple[CalendarView[BusyTimes], str]]:
+        """Return the calendar and address of each copy that lists leave out for an invitation."""
+        if not is_invitation(opened.view, opened.item):
+            return []
+        seen = filter(yields_to_invitations, await self._cloud.calendars.of(opened.view.user))
+        views = [each for each in seen if each.collection.count and each.key != opened.view.key]
+        items = await gather(each.find(opened.item.uid) for each in views)
+        return [
+            (view, event_path(view, item.name, opened.key))
+            for view, item in zip(views, items, strict=True)
+            if item and not item.is_masked
+        ]
 
     async def move(self, request: WebRequest, key: str, name: str) -> bytes:
         """`start` and `end` are on the reader's clock. The end is not included, also for whole days."""

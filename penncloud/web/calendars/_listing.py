@@ -24,9 +24,10 @@ from penncloud.services.calendars.scheduling.participants import (
     answer_of,
     find_attendee,
 )
+from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.titles import event_title
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Shown
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, Shown
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000
@@ -106,6 +107,8 @@ class Listed(msgspec.Struct, frozen=True):
     start_s: float
     end_s: float
     grid_json: bytes
+    is_invitation: bool
+    copy_key: str  # the same for an invitation and the copies that it stands for, else ""
 
     @property
     def last_day(self) -> date:
@@ -114,6 +117,15 @@ class Listed(msgspec.Struct, frozen=True):
     @property
     def for_grid(self) -> msgspec.Raw:
         return msgspec.Raw(self.grid_json)
+
+
+def is_invitation(view: CalendarView[BusyTimes], item: Item) -> bool:
+    return view.is_own and INVITED in item.notes
+
+
+def yields_to_invitations(view: CalendarView[BusyTimes]) -> bool:
+    """Return whether the user's invitation to a meeting is listed instead of its copy in a calendar."""
+    return view.is_own or view.is_of_group
 
 
 def listed_of(
@@ -148,6 +160,8 @@ def listed_of(
     }
     if not title:
         grid["isUntitled"] = True
+    has_copies = yields_to_invitations(view) and event.get("ORGANIZER") is not None
+    facts = item.uid, title, grid["place"], shown.start_s, shown.end_s, state == "cancelled"
     return Listed(
         grid["id"],
         url,
@@ -164,6 +178,8 @@ def listed_of(
         shown.start_s,
         shown.end_s,
         msgspec.json.encode(grid),
+        is_invitation(view, item),
+        hashlib.sha256(repr(facts).encode()).hexdigest()[:20] if has_copies else "",
     )
 
 
@@ -218,9 +234,10 @@ class EventLists:
                 return []
 
         lists = await gather(read(x) for x in views if x.collection.count and not x.is_hidden)
+        invited = {x.copy_key for some in lists for x in some if x.is_invitation} - {""}
         found = await paced_sorted(
             self._context.environment,
-            [each for some in lists for each in some],
+            [x for some in lists for x in some if x.is_invitation or x.copy_key not in invited],
             lambda each: (each.start_s, not each.is_all_day),
         )
         if len(found) > MAX_SHOWN:

@@ -35,7 +35,9 @@ class DocumentsCase(TeamCase):
         return " ".join(names)
 
     async def delete(self, user, heir=""):
-        await self.cloud.deletions.start(user, heir, actor="admin")
+        deletions = self.cloud.deletions
+        start = deletions.start if await self.cloud.accounts.exists(user) else deletions.start_group
+        await start(user, heir, actor="admin")
         for _ in range(5):
             self.now += 600
             await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
@@ -293,6 +295,39 @@ class EventTests(DocumentsCase):
         await self.api("ann").call("DELETE", self.event)
         await self.store("bob", "lab~default", copy)
         self.assertEqual(await self.editors(document), "ann")
+
+    async def test_they_follow_the_event_to_an_heir(self):
+        document = await self.meeting("bob")
+        await self.replace("ann", "sam")
+        self.assertEqual(await self.editors(document), "bob sam")
+        view, item = await self.cloud.calendars.find("sam", self.item.uid)
+        inherited = await self.notes("sam", view.key)
+        self.assertEqual(inherited, document._replace(owner="sam"))
+        path = f"/calendars/{view.key}/events/{item.name}"
+        change = self.api("sam").call("PATCH", path, self.inviting("rita"))
+        await self.check_noticed(inherited, change)
+        self.assertEqual(await self.editors(document), "rita sam")
+
+    async def test_they_follow_the_event_to_a_group_and_to_its_heir(self):
+        document = await self.meeting("sam")
+        await self.delete("ann", "lab")
+        await self.cloud.deletions.release("ann", actor="admin")
+        self.assertEqual(await self.editors(document, ["bob", "rita", "sam"]), "bob sam")
+        await self.delete("lab", "rita")
+        self.assertEqual(await self.editors(document, ["bob", "rita", "sam"]), "rita sam")
+
+    async def test_the_heirs_of_attendees_get_no_right(self):
+        document = await self.meeting("bob", "sam")
+        await self.delete("bob", "rita")
+        await self.delete("sam", "lab")
+        self.assertEqual(await self.editors(document, ["ann", "rita"]), "ann")
+
+    async def test_they_stay_with_their_owner_if_only_the_event_is_inherited(self):
+        await self.cloud.groups.update("lab", has_calendar=True)
+        document = await self.meeting("sam", key="lab~default")
+        await self.cloud.feature(CalendarsFeature).hand_over("lab", "rita")
+        await self.delete("lab", "rita")
+        self.assertEqual(await self.editors(document), "ann rita sam")
 
     async def test_a_new_user_with_the_name_of_the_organizer_gets_no_right(self):
         document = await self.meeting()
