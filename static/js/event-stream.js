@@ -7,6 +7,9 @@ const PULSE_SILENCE_MS = 5_000;
 const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 8_000;
 const CHECK_MS = 20_000;
+// A browser keeps up to six connections to a host. Each one that leads to a dead machine swallows an attempt.
+const MAX_EARLY_RETRIES = 6;
+const EARLY_RETRY_MS = 2_000;
 // The server refuses a stream with more.
 const MAX_TOPICS = 32;
 // The user counts as active while a stream has this topic. It stays for a moment, in which the next page can load.
@@ -28,6 +31,8 @@ export class EventStream {
     this.inactiveTimer = null;
     this.isConnected = true;
     this.expectsPulses = false;
+    this.earlyRetries = 0;
+    this.earlyTimer = null;
   }
 
   /** Add a topic and return "". If the stream has it already, return its present cursor. */
@@ -82,6 +87,15 @@ export class EventStream {
     this.retryTimer = setTimeout(() => this.connect(), delayMs);
   }
 
+  /** Replace an attempt that waits, because a server is known to answer. On a slow line, later attempts get their full time. */
+  retryEarly() {
+    if (!this.isConnected && this.cursors.size > 0 && this.earlyTimer === null && this.earlyRetries < MAX_EARLY_RETRIES) {
+      this.earlyRetries++;
+      this.earlyTimer = setTimeout(() => (this.earlyTimer = null), EARLY_RETRY_MS);
+      this.reconnect(0);
+    }
+  }
+
   connect() {
     const all = [...this.cursors.keys()];
     const plain = all.filter((topic) => !topic.includes(":"));
@@ -94,6 +108,7 @@ export class EventStream {
     source.onopen = () => {
       this.expectsPulses = false;
       this.retryMs = MIN_RETRY_MS;
+      this.earlyRetries = 0;
       this.setConnected(true);
       this.restartSilenceTimer();
     };
@@ -133,13 +148,14 @@ export class EventStream {
   }
 
   restartSilenceTimer() {
+    const isRetrying = this.retryMs > MIN_RETRY_MS;
     clearTimeout(this.silenceTimer);
     this.silenceTimer = setTimeout(() => {
       this.receive({ kind: "silence" });
       // A first silence needs no banner if the next connection works.
       this.setConnected(this.source?.readyState === EventSource.OPEN);
       this.connectionLost(0);
-    }, this.expectsPulses ? PULSE_SILENCE_MS + this.retryMs : SILENCE_MS);
+    }, this.expectsPulses || isRetrying ? PULSE_SILENCE_MS + this.retryMs : SILENCE_MS);
   }
 
   // EventSource reconnects by itself, but gives up after a response with an error status.

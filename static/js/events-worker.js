@@ -31,6 +31,8 @@ self.onconnect = (event) => {
       ports.delete(port);
     } else if (data.kind === "unsubscribe") {
       unsubscribe(port, data.topic);
+    } else if (data.kind === "reachable") {
+      stream.retryEarly();
     } else if (data.kind === "subscribe") {
       ports.get(port)?.add(data.topic);
       const cursor = stream.subscribe(data.topic, data.cursor);

@@ -48,6 +48,13 @@ export function onConnection(callback, signal) {
   signal?.addEventListener("abort", () => connectionListeners.delete(callback));
 }
 
+/** Tell a lost stream that the page has heard from a server in another way. */
+export function reportReachable() {
+  if (!link.isConnected) {
+    send?.({ kind: "reachable" });
+  }
+}
+
 function start() {
   if (send !== null) {
     return;
@@ -72,7 +79,15 @@ function start() {
 
 function startInPage() {
   const stream = new EventStream(receive);
-  send = ({ kind, topic, cursor }) => (kind === "subscribe" ? stream.subscribe(topic, cursor) : stream.unsubscribe(topic));
+  send = ({ kind, topic, cursor }) => {
+    if (kind === "reachable") {
+      stream.retryEarly();
+    } else if (kind === "subscribe") {
+      stream.subscribe(topic, cursor);
+    } else {
+      stream.unsubscribe(topic);
+    }
+  };
   for (const [topic, [{ cursor }]] of subscribers) {
     stream.subscribe(topic, cursor);
   }

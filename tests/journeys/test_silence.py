@@ -9,9 +9,44 @@ import threading
 from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
+from tests.journeys.editor_case import EditorJourney
 from tests.journeys.mail_case import MailCase
 
 CHANGES = (b"POST /mail/send", b"/messages HTTP", b"PUT /file/content", b"POST /calendar/new")
+# Returns the seconds at which a stream without pulses tries to connect, if no attempt is answered.
+ATTEMPTS = """async (isReachable) => {
+  const main = document.querySelector("script[src*='documents/main.js']").src;
+  const { EventStream } = await import(new URL("../event-stream.js", main));
+  const [real, timers, attempts] = [{ setTimeout, clearTimeout, fetch, EventSource }, [], []];
+  let now = 0;
+  Object.assign(window, {
+    setTimeout: (run, ms) => timers.push({ run, at: now + ms / 1000 }) - 1,
+    clearTimeout: (id) => delete timers[id],
+    fetch: () => new Promise(() => {}),
+    EventSource: class extends EventTarget {
+      static OPEN = 1;
+      number = attempts.push(now);
+      close() {}
+    },
+  });
+  const stream = new EventStream(() => {});
+  stream.subscribe("mail", "");
+  stream.connectionLost(0);
+  for (; now < 50; now++) {
+    if (isReachable && now % 3 === 0) stream.retryEarly();
+    for (const [id, timer] of timers.entries()) {
+      if (timer?.at <= now && delete timers[id]) timer.run();
+    }
+  }
+  Object.assign(window, real);
+  return attempts;
+}"""
+# Lets the stream count as lost, and notes when the page tells the worker that a server answers.
+REPORT = """async () => {
+  const main = document.querySelector("script[src*='documents/main.js']").src;
+  (await import(new URL("../http.js", main))).link.isConnected = false;
+  MessagePort.prototype.postMessage = (message) => (window.isReported ||= message?.kind === "reachable");
+}"""
 
 
 class Relay(socketserver.ThreadingTCPServer):
@@ -91,3 +126,13 @@ class SilenceJourney(MailCase):
         expect(chat.locator(".message[data-id]", has_text="Only once")).to_have_count(1)
         expect(files.locator("tr[data-name^=once]")).to_have_count(1)
         expect(calendar.get_by_role("button", name="Only once")).to_have_count(1)
+
+
+class ReconnectionJourney(EditorJourney):
+    def test_unanswered_attempts_are_given_up_and_sooner_if_the_editor_is_connected(self):
+        self.open_editor("silretry")
+        self.assertEqual(self.page.evaluate(ATTEMPTS, arg=False), [0, 6, 13, 22, 35, 48])
+        early = self.page.evaluate(ATTEMPTS, arg=True)
+        self.assertEqual(early, [0, 6, 9, 12, 15, 18, 21, 24, 31, 40])
+        self.page.evaluate(REPORT)
+        wait_for(self.page, lambda: self.page.evaluate("window.isReported"), "the report")

@@ -1,5 +1,7 @@
 // The WebSocket of an editor, which is opened again whenever it has ended or gone silent.
 
+import { reportReachable } from "../events.js";
+
 // The server sends a pulse at least every three seconds. A large text can take longer on a slow network, so the patience grows.
 const SILENCE_MS = 7_000;
 const LONGEST_SILENCE_MS = 120_000;
@@ -46,6 +48,7 @@ export class Connection {
         this.#pauseMs = FIRST_PAUSE_MS;
       }
       this.#expectMessage(this.#patienceMs);
+      reportReachable();
       this.listener.received(message);
     };
   }
