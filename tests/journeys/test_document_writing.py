@@ -132,7 +132,21 @@ class WritingJourney(EditorJourney):
             ("", ">50 came", r"\>50 came"),
             ("", "- >=5", r"- \>=5"),
             ("", "> 50", "> 50"),
+            ("", "29. Dezember 2026", r"29\. Dezember 2026"),
+            ("", "29.12.", "29.12."),
+            ("", "- 3. Stock", r"- 3\. Stock"),
+            ("", "1. März 27", r"1\. März 27"),
+            ("", "1. Raum 2{Enter}Mai 2", "1. Raum 2\n2. Mai 2"),
+            ("1. a\n\nb\n\n‸", "2. c", "1. a\n\nb\n\n2. c"),
+            ("```\n‸\n```", "2. c", "```\n2. c\n```"),
         )
+
+    def test_a_word_is_not_wrapped_at_a_hidden_backslash(self) -> None:
+        lines = ("i " * count + r"Doktorand\*innen " * 6 for count in range(1, 17, 2))
+        self.open_editor("wriwrap", "\n\n".join(lines))
+        wrapped = """[...view.state.doc.toString().matchAll(/Dok\\S+/g)].map(({ index }) =>
+          view.coordsForChar(index + 12).top - view.coordsForChar(index).top > 5)"""
+        self.assertEqual(set(self.page.evaluate(wrapped)), {False})
 
     def test_headings_lists_quotes_and_code(self) -> None:
         self.open_editor("wriblock")

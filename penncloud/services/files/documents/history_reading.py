@@ -24,6 +24,16 @@ from penncloud.services.files.tree.entries import NoSuchEntry
 _MAX_RESTORES: Final = 20
 
 
+def _states(index: Index) -> list[tuple[str, int, State]]:
+    numbers = {each.number for each in index.segments}
+    return [
+        (segment.id, number, state)
+        for segment in index.segments
+        for number, state in enumerate(segment.states)
+        if number or segment.number - 1 not in numbers
+    ][::-1]
+
+
 @frozen
 class History(Generic[Checked]):
     """The history of a document, for users who can read its file. Raises FilesError."""
@@ -43,17 +53,13 @@ class History(Generic[Checked]):
     async def states(self) -> list[tuple[str, int, State]]:
         """Return the states, newest first, each with the id of its segment and its number in that."""
         _, _, index = await self._read()
-        numbers = {each.number for each in index.segments}
-        return [
-            (segment.id, number, state)
-            for segment in index.segments
-            for number, state in enumerate(segment.states)
-            if number or segment.number - 1 not in numbers
-        ][::-1]
+        return _states(index)
 
     @retry_on_conflict
-    async def pieces(self, segment_id: str, number: int) -> list[Piece]:
-        """Return the text of a state, with the changes that have led to it."""
+    async def pieces(
+        self, segment_id: str, number: int
+    ) -> tuple[list[Piece], list[tuple[str, int, State]]]:
+        """Return the text of a state with the changes that have led to it, and all `states`."""
         cut, stored, index = await self._read()
         segment = next((each for each in index.segments if each.id == segment_id), None)
         if segment is None or not 0 <= number < len(segment.states):
@@ -64,7 +70,8 @@ class History(Generic[Checked]):
         base, updates = await self._environment.run_in_thread(unpack, parts)
         updates += next((x.tail for x in (index, stored) if x.segments[-1:] == (segment,)), ())
         start, end = segment.states[max(number - 1, 0)].end, segment.states[number].end
-        return await replay(self._environment, base, updates[:start], updates[start:end])
+        pieces = await replay(self._environment, base, updates[:start], updates[start:end])
+        return pieces, _states(index)
 
     @retry_on_conflict
     async def expect_restore(self: History[Edit]) -> None:

@@ -2,14 +2,33 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+from typing import Final
+
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.documents.history.passages import fold
+from penncloud.services.files.documents.history.rows import State
 from penncloud.services.files.documents.history_reading import History
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
+from penncloud.web.core.rendering import tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import with_error_responses
 from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+
+_TONES: Final = range(8)  # the results of `tone`
+
+
+def _tones(states: Sequence[tuple[str, int, State]], more: Iterable[str] = ()) -> dict[str, int]:
+    """Give each author the colour of their avatar, or a free one if an earlier author has that."""
+    tones, free = dict[str, int](), list[int]()
+    for author in dict.fromkeys([*(x for *_, each in states[::-1] for x in each.authors), *more]):
+        free, usual = free or list(_TONES), tone(author.removeprefix("*"))
+        # Colours with neighbouring numbers look alike.
+        choices = ((usual + 3 * step) % len(_TONES) for step in _TONES)
+        tones[author] = next(each for each in choices if each in free)
+        free.remove(tones[author])
+    return tones
 
 
 class DocumentHistory(Pages):
@@ -27,12 +46,16 @@ class DocumentHistory(Pages):
         states = await History(self._cloud.documents, document).states()
         people = await self._cloud.people.get_many(x for *_, each in states for x in each.authors)
         return await self._context.long_page(
-            request, "files/document-history-states.html", states=states, people=people
+            request,
+            "files/document-history-states.html",
+            states=states,
+            people=people,
+            tones=_tones(states),
         )
 
     async def state(self, request: WebRequest, document_id: str) -> bytes:
         document = await open_document(self._cloud, request, document_id)
-        pieces = await History(self._cloud.documents, document).pieces(
+        pieces, states = await History(self._cloud.documents, document).pieces(
             request.query.text("segment"), request.query.integer("number", 0, 0, 2**31)
         )
         authors = list(dict.fromkeys(each.author for each in pieces if each.kind != "kept"))
@@ -42,6 +65,7 @@ class DocumentHistory(Pages):
             pieces=pieces,
             authors=authors,
             people=await self._cloud.people.get_many(authors),
+            tones=_tones(states, authors),
             fold=fold,
         )
 

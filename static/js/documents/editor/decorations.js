@@ -22,6 +22,7 @@ import { CheckboxWidget, PictureWidget, TextWidget } from "./widgets.js";
 const BULLETS = ["•", "◦", "▪"];
 const TAGS = { bold: "strong", italic: "em", strike: "s", code: "code" };
 const plainLine = Decoration.line({ attributes: { dir: "auto" } });
+const unbroken = Decoration.mark({ class: "md-unbroken" });
 
 const hide = (from, to, widget) => (from < to ? [Decoration.replace({ widget }).range(from, to)] : []);
 
@@ -33,7 +34,9 @@ function linkMark(state, link) {
 function decorateAtom(state, atom) {
   const { kind, from, to, address } = atom;
   if (kind === "escape") {
-    return hide(from, from + 1);
+    // Browsers can wrap a line at whatever is hidden, also within a word.
+    const [letter] = /[\d\p{Cased}]\p{M}*$/u.exec(state.sliceDoc(Math.max(0, from - 4), from)) ?? [];
+    return [...hide(from, from + 1), ...(letter ? [unbroken.range(from - letter.length, to)] : [])];
   }
   if (kind === "picture") {
     const description = unescapeMarks(state.sliceDoc(atom.start, atom.end));

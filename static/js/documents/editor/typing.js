@@ -23,6 +23,9 @@ import {
 } from "./syntax.js";
 import { addRowAfter, cellBelow, removeRow } from "./tables.js";
 
+const ORDINAL = /^(?:[\s>]|[-*+] |\d+[.)] )*(\d{1,9})\.(?: (\p{L}+)\.? )?$/u;
+const GERMAN_MONTH = /^(Jan(uar)?|Jänner|Feb(ruar)?|März?|Apr(il)?|Mai|Ju[nl]i?|Aug(ust)?|Sept?|Okt(ober)?|Nov|Dez|(Sept|Nov|Dez)ember)$/;
+
 const isAtStart = (state, position) => skipMarks(state, position, false) <= textAt(state, position).start;
 const isAtEnd = (state, position) => skipMarks(state, position, true) >= textAt(state, position).end;
 
@@ -113,6 +116,20 @@ function sourceOfTyped(state, position, text, spans) {
   return line.cells ? fitIntoCell(text) : text;
 }
 
+/** Return the position of a dot that would make a list of an ordinal number, as in "29. Dezember" or "1. Mai 2026", or else null. */
+function dotOfOrdinal(state, position, text) {
+  const line = lineAt(state, position);
+  const [before, number, word] = (isProse(line) && ORDINAL.exec(state.sliceDoc(line.from, position))) || [];
+  if (!before) {
+    return null;
+  }
+  const continuesList = () => new RegExp(`^[ \\t>]*${number - 1}\\. `, "m").test(state.sliceDoc(0, line.from));
+  const isOrdinal = word
+    ? /^\d/.test(text) && GERMAN_MONTH.test(word) && line.list === "numbers" && line.item.parent.getChildren("ListItem").length === 1
+    : text.startsWith(" ") && number > 1 && !continuesList();
+  return isOrdinal ? line.from + before.lastIndexOf(`${number}.`) + number.length : null;
+}
+
 function type(view, range, text) {
   const { state } = view;
   const line = lineAt(state, range.from);
@@ -122,6 +139,11 @@ function type(view, range, text) {
   // ">50" is a comparison, not a quote.
   if (/^[\d=]$/.test(text) && range.from === line.to && line.quoteEnd === line.to && line.text.endsWith(">") && !lineBefore(state, line)?.quotes) {
     return edit(view, { ...replaceText(state, { from: line.to - 1, to: line.to }, `\\>${text}`), userEvent: "input.type" });
+  }
+  const dot = range.from === range.to ? dotOfOrdinal(state, range.from, text) : null;
+  if (dot !== null) {
+    const changes = [{ from: dot, insert: "\\" }, { from: range.from, insert: text }];
+    return edit(view, { changes, selection: { anchor: range.from + 1 + text.length }, userEvent: "input.type" });
   }
   const isEverything = range.from === 0 && range.to > 0 && range.to === state.doc.length;
   const spans = text.includes("\n") || isEverything ? [] : formatsFor(state, range);

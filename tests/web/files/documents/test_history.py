@@ -11,7 +11,8 @@ from penncloud.services.files.documents.history.rows import INDEX, PARTS
 from penncloud.services.files.documents.history.states import PAUSE_S
 from penncloud.services.files.documents.history.thinning import MAX_STATES, MIN_BYTES
 from penncloud.services.files.tree.entries import ROOT, Item
-from tests.web.files.documents.case import DocumentCase
+from penncloud.web.core.rendering import tone
+from tests.web.files.documents.case import PASSWORD, DocumentCase
 
 FIRST = "one\ntwo\n"
 
@@ -64,6 +65,19 @@ class StateTests(HistoryCase):
         self.assertEqual((self.changes(), self.content()), ([FIRST, changed], FIRST.encode()))
         self.settle()
         self.assertEqual(self.changes(), [FIRST, changed])
+
+    def test_authors_whose_avatars_have_one_colour_get_two(self):
+        self.assertEqual(tone("ann"), tone("nan"))
+        account = self.do(self.cloud.accounts.create("nan", PASSWORD))
+        self.sessions["nan"] = self.do(self.cloud.sessions.start(account))
+        self.do(self.shares.share(self.folder, "nan", can_edit=True))
+        for name in ("ann", "nan"):
+            self.editor(name).type(name)
+            self.settle()
+        listed = set(re.findall(r'tone-(\d)">([\w-]+)<', self.history().text))
+        self.assertEqual(len(dict(listed)), 2)
+        marked = re.findall(r'tone-(\d)" data-author="(.*?)"', "".join(self.pages()))
+        self.assertEqual(set(marked), listed)
 
     def test_saves_share_a_state_until_a_pause_and_own_corrections_are_not_shown(self):
         ann = self.editor("ann")
