@@ -26,7 +26,7 @@ from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.dns.admin import MAX_KEY_CHARS, DnsAdmin, NotConnected, open_dns_admin
 from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.layout import Layout
-from penncloud.platform.addresses import is_public
+from penncloud.platform.addresses import is_loopback, is_public
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.typed_text import decode_typed
@@ -295,7 +295,11 @@ def _private_addresses(report: DnsReport) -> list[str]:
     owners = {x: name for name, machine in report.machines.items() for x in machine.addresses}
     anyone = next(iter(report.machines), "MACHINE")  # for a floating address
     return [
-        f"Note: {address} is private. For users on the internet:"
+        f"Warning: the records would point to {address}, which no other computer can reach."
+        " Users and mail would not find the cloud.\nUnless this is a trial, stop the cloud,"
+        " start it with `penncloud up --host ADDRESS`, and connect again."
+        if is_loopback(address)
+        else f"Note: {address} is private. For users on the internet:"
         f" penncloud dns address {owners.get(address, anyone)} ADDRESS"
         for address in sorted(wanted)
         if not is_public(address)
