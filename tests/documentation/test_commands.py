@@ -104,7 +104,7 @@ EXECUTED_BY = {
     r"penncloud backup-plan (set .*|show|pause|resume|remove)|backup-plan set": (
         "tests.cli.backups.test_backup_plan.BackupPlanCommandTests"
     ),
-    r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+)": (
+    r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+( --host \S+)?)": (
         "tests.processes.test_backup_bucket.DisasterTests"
     ),
     r"penncloud mail spam-filter ada.*": "tests.cli.data.test_mail_rules.RuleCommandTests.test_spam_filter",

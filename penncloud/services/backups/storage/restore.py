@@ -114,7 +114,7 @@ async def restore_backup(
             for tablet in tablets[start : start + _CONCURRENT_TABLETS]
         )
     await _verify(manifest, target)
-    # Tablets are saved at slightly different times, so the version and the jobs may be ahead of the data.
+    # The moment of the backup can be in the middle of a conversion or a job.
     await migrations.Migrations(target.table).start_over()
     for row, feature in owned.items():
         await feature.repair_restored(row)

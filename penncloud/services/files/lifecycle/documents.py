@@ -88,7 +88,7 @@ class OwnedDocuments:
             return
         head = replace(slot.value, generation=new_id(self._tree.environment), stretch_began=0.0)
         operations: list[SubOperation] = []
-        # The two rows were saved at slightly different times. The later text counts.
+        # The file and its document are in two rows. If these disagree, the later text counts.
         if mark.position > last.value_or(0):
             await self._row.put(MARKS[file_id], replace(mark, position=last.value_or(0)))
         elif mark.position < head.position and head.etag and head.address == self._address(file_id):
