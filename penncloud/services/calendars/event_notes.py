@@ -9,13 +9,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import suppress
 from functools import partial
-from math import inf
 from typing import Final
 
 from attrs import define, field
 
 from penncloud.platform.i18n import tr, translate
-from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.calendars import FEATURE, Calendars
@@ -29,12 +28,9 @@ from penncloud.services.calendars.notes_index import (
     names_with_key,
     owner_of,
 )
-from penncloud.services.calendars.scheduling.addresses import AT_ONCE, MAX_LISTED, Addresses
-from penncloud.services.calendars.scheduling.notes_rights import listed_since, listing_note
-from penncloud.services.calendars.scheduling.participants import attendees
+from penncloud.services.calendars.scheduling.notes_rights import NotesRights
 from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import title_of
-from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.view import (
     AUTHOR,
     SEPARATOR,
@@ -46,13 +42,10 @@ from penncloud.services.calendars.view import (
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.cooperation import Document, DocumentFolder, SharedDocuments
-from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.audiences import AudienceSource
 from penncloud.services.identity.groups import group_members
-from penncloud.services.identity.rows import is_reserved
 
 _ATTEMPTS: Final = 4
-_CLOCK_SKEW_S: Final = 5.0
 _KEPT_BYTES: Final = 4 * 1024 * 1024
 
 
@@ -62,9 +55,10 @@ def can_add_notes(view: CalendarView[BusyTimes], item: Item) -> bool:
 
 
 class EventNotes:
-    def __init__(self, documents: SharedDocuments, editor: Editor) -> None:
+    def __init__(self, documents: SharedDocuments, editor: Editor, rights: NotesRights) -> None:
         self._documents = documents
         self._editor = editor
+        self._rights = rights
 
     async def find(self, item: Item) -> Document | None:
         """Return the notes of an event. One without an attached document takes no read."""
@@ -96,7 +90,7 @@ class EventNotes:
         shown = ((series.repeats and series.find(first.start)) or first).component
         title = title_of(first.component)
         label = title[:100] if series.repeats else f"{first.start:%Y-%m-%d} {title[:100]}"
-        audience = audience_name(await _ensure_key(view.require(Edit), item))
+        audience = audience_name(await _ensure_key(self._rights, view.require(Edit), item))
         folder = DocumentFolder(audience, label, label, parent=translate(tr("Meeting notes")))
         document = await self._documents.create(
             view.user, folder, translate(tr("Notes - {title}", title=title))
@@ -108,7 +102,7 @@ class EventNotes:
 
 
 @retry_on_conflict
-async def _ensure_key(view: CalendarView[Edit], item: Item) -> str:
+async def _ensure_key(rights: NotesRights, view: CalendarView[Edit], item: Item) -> str:
     """Return the key of an event, and store one if it has none. Raises ObjectChanged."""
     stored = next(iter(await view.stored().objects([item.name])), None)
     if stored is None or stored.etag != item.etag:
@@ -116,7 +110,7 @@ async def _ensure_key(view: CalendarView[Edit], item: Item) -> str:
     if key := stored.notes.get(AUDIENCE_KEY):
         return key
     key = f"{view.owner}:{view.environment.entropy(16).hex()}"
-    listing = listing_note(item.content, {}, view.environment.now())
+    listing = await rights.listing(item.content, {}, view.owner)
     notes = {**stored.notes, **listing, AUDIENCE_KEY: key}
     await view.write([view.as_put(item.name, item.content, notes, stored.data)])
     return key
@@ -137,10 +131,10 @@ class _People:
 class EventAudiences(AudienceSource):
     """The keys are those of `notes_index`."""
 
-    def __init__(self, common: Common, calendars: Calendars, addresses: Addresses) -> None:
+    def __init__(self, common: Common, calendars: Calendars, rights: NotesRights) -> None:
         self._common = common
         self._calendars = calendars
-        self._addresses = addresses
+        self._rights = rights
         self._kept: RowCache[str, _People] = RowCache(
             common.table, _KEPT_BYTES, common.environment.now
         )
@@ -180,30 +174,5 @@ class EventAudiences(AudienceSource):
             for item in await view.get_many(names):
                 if INVITED not in item.notes:
                     people.calendars.add((calendar.name, calendar.id, item.notes.get(AUTHOR, "")))
-                    people.attendees |= await self._attendees(item, people.owner)
+                    people.attendees |= await self._rights.invited(item, people.owner)
         return people
-
-    async def _attendees(self, item: Item, owner: str) -> set[str]:
-        listed = {each for event in item.content.components for each in attendees(event)}
-        local = sorted(filter(self._addresses.post.is_local, listed))[:MAX_LISTED]
-        if not local:
-            return set()
-        host = (await self._addresses.route(organizer_of(item.content), owner)).user
-        routes = await self._addresses.routes(local, host or owner)
-        # The address of somebody who has left leads to the heir, whom nobody has invited.
-        if not host:
-            routes.pop(organizer_of(item.content), None)
-        for address, route in list(routes.items()):
-            name = address.partition("@")[0].partition("+")[0]
-            if route.users and name != route.user and await is_reserved(self._common.table, name):
-                del routes[address]
-        users = {user for route in routes.values() if not route.user for user in route.users}
-        since = listed_since((each for each in routes if routes[each].user), item.notes, inf)
-        reads = (find_account(self._common.table, routes[each].user) for each in since)
-        for time_s, account in zip(
-            since.values(), await gather_limited(AT_ONCE, reads), strict=True
-        ):
-            # A newer account has only the address of the one who was invited.
-            if account and account.created <= time_s + _CLOCK_SKEW_S:
-                users.add(account.name)
-        return users

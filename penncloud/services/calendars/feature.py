@@ -55,8 +55,9 @@ class CalendarsFeature(Feature):
         self.scheduling: Scheduling = Scheduling(common, self.calendars, common.offered(Post))
         self._search = EventSearch(common, self.calendars)
         self.editor = Editor(common)
-        self.notes = EventNotes(common.offered(SharedDocuments), self.editor)
-        self._audiences = EventAudiences(common, self.calendars, self.scheduling.addresses)
+        rights = self.scheduling.notes_rights
+        self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
+        self._audiences = EventAudiences(common, self.calendars, rights)
         self.tasks = Tasks(common.environment)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)

@@ -321,6 +321,9 @@ class EventTests(DocumentsCase):
         await self.delete("bob", "rita")
         await self.delete("sam", "lab")
         self.assertEqual(await self.editors(document, ["ann", "rita"]), "ann")
+        for name in ("bob", "sam"):
+            await self.cloud.deletions.release(name, actor="admin")
+            self.assertEqual(await self.editors(document, ["ann", "rita"]), "ann")
 
     async def test_they_stay_with_their_owner_if_only_the_event_is_inherited(self):
         await self.cloud.groups.update("lab", has_calendar=True)

@@ -33,6 +33,7 @@ class Route:
     is_mailed: bool = False
     room: Room | None = None
     is_hidden: bool = False
+    groups: Sequence[str] = ()
 
     def __bool__(self) -> bool:
         return bool(self.users or self.is_mailed or self.room)
@@ -67,7 +68,7 @@ class Addresses:
         is_hidden = any(
             x not in group.members for group in groups for x in (author, host or author)
         )
-        return Route(users, is_mailed, is_hidden=is_hidden)
+        return Route(users, is_mailed, is_hidden=is_hidden, groups=[x.name for x in groups])
 
     async def routes(
         self, addresses: Iterable[str], author: str, host: str = ""

@@ -6,13 +6,14 @@ row of the user who has deleted it. The same event from anybody else gets no key
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 from attrs import frozen
 
+from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import Row, json_of
 from penncloud.services.calendars.cells import PERSONAL_ROWS
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -21,15 +22,18 @@ from penncloud.services.calendars.notes_index import (
     audience_name,
     document_urls,
 )
-from penncloud.services.calendars.scheduling.addresses import MAX_LISTED
+from penncloud.services.calendars.scheduling.addresses import AT_ONCE, MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.participants import attendees
-from penncloud.services.calendars.view import Change
+from penncloud.services.calendars.scheduling.versions import organizer_of
+from penncloud.services.calendars.view import Change, Item
 from penncloud.services.collections.collections import etag_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
+from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import StorageFailed, Unavailable
 
-_LISTED: Final = "listed-since"  # a key of `Item.notes`
+_LISTED: Final = "listed"  # a key of `Item.notes`
+_CLOCK_SKEW_S: Final = 5.0
 _KEPT_S: Final = 3600.0
 _MAX_KEPT: Final = 50
 
@@ -52,6 +56,7 @@ class NotesRights:
     """The steps of a `Scheduler`. An event without a document takes no read."""
 
     _common: Common
+    _addresses: Addresses
 
     async def prepare(self, change: Change) -> None:
         """Call this after groups have been replaced by their members."""
@@ -64,7 +69,7 @@ class NotesRights:
                 if each.event == _identify(change, new.uid) and each.until > now:
                     change.notes[AUDIENCE_KEY] = each.key
         if new and AUDIENCE_KEY in change.notes:
-            change.notes |= listing_note(new, change.notes, now)
+            change.notes |= await self.listing(new, change.notes, change.view.owner)
 
     async def follow(self, change: Change) -> None:
         if change.old and (key := change.old.notes.get(AUDIENCE_KEY)):
@@ -72,6 +77,43 @@ class NotesRights:
         elif change.new and AUDIENCE_KEY in change.notes:
             with suppress(Unavailable, StorageFailed):  # The event is stored, and the key expires.
                 await self._replace(change, _identify(change, change.new.uid))
+
+    async def listing(
+        self, content: CalendarObject, notes: Mapping[str, str], owner: str
+    ) -> dict[str, str]:
+        """Return the entry of `Item.notes` that `invited` reads, for a new version of an event."""
+        old, now = _listed(notes), int(self._common.environment.now())
+        routes = await self._routes(content, owner)
+        new = {key: old.get(key, (now, _holder(route))) for key, route in routes.items()}
+        return {_LISTED: msgspec.json.encode(new).decode()}
+
+    async def invited(self, item: Item, owner: str) -> set[str]:
+        """Return the users among the attendees, without those who have only got an attendee's address.
+
+        An address passes to an heir, or to a new account with the same name.
+        """
+        listed, users, since = _listed(item.notes), set[str](), dict[str, int]()
+        for key, route in (await self._routes(item.content, owner)).items():
+            time_s, holder = listed.get(key, (0, ""))
+            if holder != _holder(route):
+                continue
+            if route.groups:
+                users.update(route.users)
+            else:
+                since |= {each: max(time_s, since.get(each, 0)) for each in route.users}
+        reads = (find_account(self._common.table, each) for each in since)
+        accounts = filter(None, await gather_limited(AT_ONCE, reads))
+        return users | {x.name for x in accounts if x.created <= since[x.name] + _CLOCK_SKEW_S}
+
+    async def _routes(self, content: CalendarObject, owner: str) -> dict[str, Route]:
+        """Return those of the local attendees, by the `_digest` of their addresses."""
+        listed = {each for event in content.components for each in attendees(event)}
+        local = sorted(filter(self._addresses.post.is_local, listed))[:MAX_LISTED]
+        if not local:
+            return {}
+        host = (await self._addresses.route(organizer_of(content), owner)).user
+        routes = await self._addresses.routes(local, host or owner)
+        return {_digest(address): route for address, route in routes.items()}
 
     async def _replace(self, change: Change, event: str, *added: _DeletedEvent) -> None:
         def replaced(old: list[_DeletedEvent] | None) -> list[_DeletedEvent] | None:
@@ -88,20 +130,14 @@ def _identify(change: Change, uid: str) -> str:
     return etag_of(f"{change.view.owner} {uid}".encode())
 
 
-def listed_since(
-    addresses: Iterable[str], notes: Mapping[str, str], default_s: float
-) -> dict[str, float]:
-    """Return the Unix time since which each address is an attendee of an event with a key."""
-    stored = msgspec.json.decode(notes.get(_LISTED, "{}"), type=dict[str, int])
-    return {each: stored.get(_digest(each), default_s) for each in addresses}
+def _listed(notes: Mapping[str, str]) -> dict[str, tuple[int, str]]:
+    """Return when each address was added, and its `_holder` at that time, by its `_digest`."""
+    return msgspec.json.decode(notes.get(_LISTED, "{}"), type=dict[str, tuple[int, str]])
 
 
-def listing_note(content: CalendarObject, notes: Mapping[str, str], now: float) -> dict[str, str]:
-    """Return the entry of `Item.notes` that `listed_since` reads, for a new version of an event."""
-    listed = sorted({each for event in content.components for each in attendees(event)})
-    times = listed_since(listed[:MAX_LISTED], notes, now)
-    return {_LISTED: msgspec.json.encode({_digest(x): int(times[x]) for x in times}).decode()}
+def _holder(route: Route) -> str:
+    return _digest(" ".join(sorted(route.groups or route.users)))
 
 
-def _digest(address: str) -> str:
-    return etag_of(address.encode())[:10]
+def _digest(text: str) -> str:
+    return etag_of(text.encode())[:10]

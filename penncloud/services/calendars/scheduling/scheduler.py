@@ -101,9 +101,9 @@ class Scheduling:
     def __init__(self, common: Common, calendars: Calendars, post: Post) -> None:
         self._common = common
         self._calendars = calendars
-        self._notes = NotesRights(common)
         self.rooms = Rooms(common, calendars)
         self.addresses = Addresses(post, self.rooms, common.cluster.domain, common.locales)
+        self.notes_rights = NotesRights(common, self.addresses)
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
         self.proposals = Proposals(common.environment, self.addresses, Editor(common))
@@ -145,7 +145,7 @@ class Scheduling:
 
     async def prepare(self, change: Change) -> None:
         await self._prepare_messages(change)
-        await self._notes.prepare(change)
+        await self.notes_rights.prepare(change)
 
     async def _prepare_messages(self, change: Change) -> None:
         view, notes = change.view, change.notes
@@ -189,7 +189,7 @@ class Scheduling:
             await self._common.jobs.expect_change(SENDING, view.owner)
 
     async def follow(self, change: Change) -> None:
-        await self._notes.follow(change)
+        await self.notes_rights.follow(change)
         content = change.new or (change.old and change.old.content)
         if not change.operations or not content:
             return
