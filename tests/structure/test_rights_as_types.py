@@ -53,7 +53,7 @@ _REMOVALS = (
         "row = access.writable_row()",
     ),
     ("services/calendars/sharing.py", "view = opened.require(Manage)", "view = opened"),
-    ("web/dav/calendars/folder.py", "self.view.require(Edit).put(", "self.view.put("),
+    ("web/dav/calendars/folder.py", "self.view.require(Edit), None", "self.view, None"),
     (
         "services/calendars/search.py",
         "each.require(Read) for each in seen if each.can_read and ",
