@@ -9,6 +9,7 @@ import sys
 import time
 from pathlib import Path
 from statistics import median
+from tempfile import TemporaryDirectory
 
 from penncloud.store.placement.tablets import row_hash
 from tests.interop.dav_servers import PASSWORD, USERS, send
@@ -53,6 +54,9 @@ class DesktopApp:
         )
         environment = {"HOME": str(home), "PATH": os.defpath, "QT_QPA_PLATFORM": "offscreen"}
         environment |= {"XDG_CURRENT_DESKTOP": "GNOME", "QT_QUICK_BACKEND": "software"}
+        # The path of the keyring's socket can have only 107 bytes.
+        self._sockets = TemporaryDirectory(prefix="penncloud-desktop-")
+        environment["XDG_RUNTIME_DIR"] = self._sockets.name
         command = [
             "dbus-run-session",
             "--",

@@ -68,7 +68,7 @@ _T = TypeVar("_T")
 
 @frozen
 class RunOptions:
-    """`length_s` is the duration of all fault phases, without start and end of the cluster."""
+    """`length_s` is the duration of all rounds, without start and end of the cluster."""
 
     seed: int
     length_s: float
