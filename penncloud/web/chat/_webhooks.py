@@ -66,7 +66,7 @@ class _Receiver(Pages):
     async def receive(self, request: WebRequest, **_: str) -> bytes:
         assert isinstance(request.session, _Login)
         try:
-            payload = read_payload(_body(request))
+            payload = await self._context.environment.run_in_thread(read_payload, _body(request))
             await self._cloud.chat.webhooks.post(request.session.sender, payload)
         except BadPayload as error:
             raise _SlackError(400, str(error)) from error

@@ -321,6 +321,7 @@ def contact_card(given):
 
 
 def slack_payload(given):
+    LIMIT.leave_reactor()
     with suppress(payloads.BadPayload):
         message = payloads.read_message(payloads.read_payload(given), "Bot")
         assert all(0 < len(part.encode().decode()) <= MAX_CHARACTERS for part in message.parts)

@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 from urllib.parse import urlencode, urlsplit
 
 from twisted.internet.threads import deferToThread
@@ -10,6 +11,7 @@ from penncloud.services.chat.slack.payloads import MAX_PAYLOAD_BYTES
 from penncloud.store.table import scan_all
 from tests.harness.chat import flood, latest, say
 from tests.web.api.case import ApiCase, basic
+from tests.web.frontend import run_here
 
 HOOKS = "/chat/channels/lab/webhooks"
 
@@ -52,6 +54,22 @@ class WebhookTests(WebhookCase):
         ]:
             self.assertEqual(await self.send(body.encode(), kind), (200, "ok"))
         self.assertEqual(await self.shown(), [("👻 CI", "**Hot**")] * 4)
+
+    async def test_the_reactor_does_not_repair_quotes(self):
+        calls, is_in_thread = 0, False
+
+        def count(frame, event, _):
+            nonlocal calls, is_in_thread
+            if frame.f_code is run_here.__code__:
+                is_in_thread = event != "return"
+            calls += event == "call" and not is_in_thread
+
+        await self.send()
+        self.addCleanup(sys.setprofile, None)
+        sys.setprofile(count)
+        answer = await self.send(b"{'text': 'a', 'b': [%b0]}" % (b"''," * 20_000))
+        self.assertEqual(answer, (200, "ok"))
+        self.assertLess(calls, 20_000)
 
     async def test_errors_are_those_of_slack(self):
         for body, expected in [
