@@ -28,4 +28,9 @@ gc.set_threshold(1_000_000, 20, 20)
 # Benchmarks also import parts of this package, and have to measure the real costs.
 IS_TEST_RUN = "twisted.trial" in sys.modules
 if IS_TEST_RUN:
+    from twisted.trial import util
+
     import tests.speed  # noqa: F401
+
+    # Only ends tests that hang. On a busy machine, starting servers can take trial's two minutes.
+    util.DEFAULT_TIMEOUT_DURATION = 600.0

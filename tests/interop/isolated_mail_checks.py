@@ -87,7 +87,6 @@ def key_record(key):
 
 class StockRspamdTests(test_rspamd.RspamdCase):
     skip = SKIP
-    timeout = 600
 
     async def setUp(self):
         super().setUp()
@@ -152,7 +151,6 @@ def _rspamd_answers():
 
 class CloudCase(TestCase):
     skip = SKIP
-    timeout = 600
 
     async def start(self, *options):
         options = (

@@ -26,7 +26,6 @@ CLAIMS = "X-Forwarded-For: 192.0.2.6", "X-Forwarded-Proto: https", "X-Real-Ip: 1
 
 
 class ConnectedTests(ProxyCase):
-    timeout = 120
     is_direct = False
 
     async def start(self, **keys):

@@ -123,7 +123,6 @@ class MailServer:
 
 
 class MailBalancerTests(TestCase):
-    timeout = 60
     local_servers = None
 
     def environment(self, role, node_id):

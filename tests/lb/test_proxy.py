@@ -153,8 +153,6 @@ class Frontend(Factory):
 
 
 class ProxyCase(TestCase):
-    timeout = 300
-
     async def setUp(self) -> None:  # type: ignore[override]
         self.directory = MemoryDirectory()
         self.frontends: list[Frontend] = []

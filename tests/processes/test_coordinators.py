@@ -68,8 +68,6 @@ class CoordinatorTests(TestCase):
 
 
 class FailoverTests(TestCase):
-    timeout = 600
-
     def setUp(self) -> None:
         first = free_ports(3)
         self.cluster = Cluster(coordinators=[f"127.0.0.1:{first + n}" for n in range(3)])

@@ -34,7 +34,6 @@ PASSWORD = "correct horse battery"
 class MailTestCase(TestCase):
     """A cluster that sends mail for example.org to `remote`."""
 
-    timeout = 600
     # Additional options of `penncloud up`.
     options: tuple[str, ...] = ()
 

@@ -70,8 +70,6 @@ def is_healthy(tablets: list[TabletInfo]) -> bool:
 
 
 class OverloadTests(TestCase):
-    timeout = 600
-
     async def start(self) -> None:
         layout = Layout.at(self.mktemp())
         self.testbed = Testbed(reactor, layout, LoopbackNetwork(), Size(1, 3, 0), now=time.time)

@@ -59,7 +59,6 @@ class Writer:
 
 class FailoverTests(TestCase):
     skip = MISSING or None
-    timeout = 600
 
     @disaster
     async def test_the_leader_and_one_of_two_machines_are_killed(self) -> None:

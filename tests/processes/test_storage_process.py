@@ -82,8 +82,6 @@ def appends() -> dict[RequestId, Request]:
 
 
 class StorageProcessTests(TestCase):
-    timeout = 600
-
     def setUp(self) -> None:
         self.directory = Path(self.mktemp()).absolute()
         self.directory.mkdir()

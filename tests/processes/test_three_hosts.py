@@ -46,7 +46,6 @@ _PASSWORD = "correct horse battery"
 
 
 class ThreeHostsTests(SynchronousTestCase):
-    timeout = 600
     skip = _MISSING or None
 
     def setUp(self) -> None:

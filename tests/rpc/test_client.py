@@ -31,8 +31,6 @@ def adding() -> Calls:
 
 
 class LoopbackTests(TestCase):
-    timeout = 300
-
     async def _start_server(self, port: int = 0) -> tuple[RpcServerFactory, int]:
         factory = RpcServerFactory(environment(reactor), adding())
         self.port: IListeningPort = await listen(reactor, "127.0.0.1", port, factory)

@@ -73,8 +73,6 @@ class _Coordinator:
 
 
 class RegistrationTests(TestCase):
-    timeout = 300
-
     async def _start(self, coordinators: int = 1, **more: Any) -> list[_Coordinator]:
         simulated = [_Coordinator() for _ in range(coordinators)]
         addresses = []

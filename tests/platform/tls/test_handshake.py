@@ -96,8 +96,6 @@ def _quiet(kind: type[Protocol]) -> Any:
 
 
 class HandshakeTests(TestCase):
-    timeout = 300
-
     async def setUp(self) -> None:  # type: ignore[override]
         self.ca = TestAuthority(self.mktemp())
         self.world = real_environment(reactor)

@@ -114,8 +114,6 @@ class FormatTests(TestCase):
 
 
 class ProcessTests(TestCase):
-    timeout = 120
-
     async def test_one_process_reads_all_formats(self):
         names = ("report.pdf", "budget.xlsx", "talk.odp", "report.epub", "report.rtf")
         sources = [source(name, sample(name)) for name in names]

@@ -62,8 +62,6 @@ class WatchingReactor(SkippingReactor):
 
 
 class ForkingTests(TestCase):
-    timeout = 120
-
     def setUp(self):
         self.reactor = WatchingReactor(self)
 

@@ -28,7 +28,6 @@ def pdf_text(pdf):
 
 class ConversionTests(TestCase):
     skip = CANNOT_CONVERT
-    timeout = 600
 
     def setUp(self):
         self.reactor = WatchingReactor(self)

@@ -60,8 +60,6 @@ async def pieces(content: bytes) -> AsyncGenerator[bytes, None]:
 
 
 class RendererTests(TestCase):
-    timeout = 120
-
     def setUp(self) -> None:
         self.renderer = Renderer(reactor)
 

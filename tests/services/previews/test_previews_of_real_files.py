@@ -46,8 +46,6 @@ def saved(image, file_format, **options):
 
 
 class PreviewTests(TestCase):
-    timeout = 300
-
     def setUp(self):
         # The child has a low priority, so it gets little time beside other tests.
         self.patch(renderer, "_TIMEOUT_S", self.timeout)

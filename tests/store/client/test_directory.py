@@ -86,8 +86,6 @@ class _Coordinator:
 
 
 class DirectoryTests(TestCase):
-    timeout = 300
-
     async def _start(self, *names: str, deadline_s: float = 5.0) -> list[_Coordinator]:
         coordinators = [_Coordinator(name) for name in names]
         for one in coordinators:

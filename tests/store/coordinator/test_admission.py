@@ -65,8 +65,6 @@ async def _at_once(function, *arguments):
 class Cloud(TestCase):
     """The first machine of a cloud, with its coordinator."""
 
-    timeout = 300
-
     async def setUp(self):
         self.ahead_s = 0
         self.seed = 0

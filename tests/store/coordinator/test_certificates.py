@@ -40,8 +40,6 @@ reactor: Any = real_reactor
 
 
 class CertificateTests(TestCase):
-    timeout = 300
-
     async def setUp(self) -> None:  # type: ignore[override]
         self.ca = TestAuthority(self.mktemp())
         role = Coordinator(id="coordinator-1", port=0, expect_storage=1)

@@ -31,8 +31,6 @@ reactor: Any = real_reactor
 
 
 class GroupTests(TestCase):
-    timeout = 300
-
     def setUp(self) -> None:
         self.first_port = free_ports(6)
         self.size = 3

@@ -113,8 +113,6 @@ class _Server:
 
 
 class NodeTests(TestCase):
-    timeout = 300
-
     def setUp(self) -> Deferred[None]:  # type: ignore[override]
         return Deferred.fromCoroutine(self._set_up())
 

@@ -66,8 +66,6 @@ class Client(Protocol):
 class NodeTests(TestCase):
     """The server storage-1, and a coordinator that the tests control."""
 
-    timeout = 300
-
     def setUp(self) -> None:
         self.directory = self.mktemp()
         Path(self.directory).mkdir()

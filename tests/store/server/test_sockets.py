@@ -37,8 +37,6 @@ TIMEOUT_S = 60.0
 class SocketTestCase(TestCase):
     """A client with a blocking socket, which runs in a thread."""
 
-    timeout = 300
-
     def setUp(self) -> Any:
         return Deferred.fromCoroutine(self.start())
 

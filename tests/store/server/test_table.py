@@ -30,8 +30,6 @@ SERVERS = 3
 
 
 class StoredTableContract(TableContract):
-    timeout = 300
-
     def make_table(self) -> Table:
         self.directory = Path(self.mktemp())
         self.cluster = Cluster(coordinators=[f"127.0.0.1:{free_ports(1)}"])

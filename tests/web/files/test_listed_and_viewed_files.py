@@ -8,8 +8,6 @@ from tests.web.files.test_sharing import SharingCase
 
 
 class ListedAndViewedFilesTests(SharingCase):
-    timeout = 120
-
     async def check_order(self, browser, path):
         page = (await browser.get(path, accept="text/html")).text
         self.assertEqual(list(dict.fromkeys(re.findall(r"run\d+", page))), ["run2", "run10"], path)

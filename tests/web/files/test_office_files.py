@@ -41,8 +41,6 @@ async def shown_text(browser, url):
 
 
 class OfficeCase(SharingCase):
-    timeout = 600
-
     async def view(self, name, content):
         await self.client.put(name, content)
         return (await self.browser.get(f"/files/{name}?preview=1", **HTML)).text
@@ -138,8 +136,6 @@ class AccessTests(OfficeCase):
 
 
 class MailAttachmentTests(test_mail.MailCase):
-    timeout = 600
-
     async def test_an_attachment_is_shown(self):
         head = b"Content-Type: application/zip; name=a.odg\r\nContent-Transfer-Encoding: base64\r\n\r\n"
         path = await self.deliver(head + encodebytes(DRAWING))
@@ -147,8 +143,6 @@ class MailAttachmentTests(test_mail.MailCase):
 
 
 class ChatAttachmentTests(test_composing.ComposingCase):
-    timeout = 600
-
     async def test_an_attachment_is_shown(self):
         await self.begin()
         file, _ = await self.send("a.odg", DRAWING)

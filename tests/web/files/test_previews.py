@@ -19,8 +19,6 @@ from tests.web.frontend import environment_for
 
 
 class ThumbnailTests(FilesCase):
-    timeout = 120
-
     async def thumbnail(self, name: str) -> str:
         """Return the address of a file's thumbnail."""
         return str((await self.client.entries())[name]["thumbnail"])
@@ -71,8 +69,6 @@ class ThumbnailTests(FilesCase):
 
 
 class ViewerTests(FilesCase):
-    timeout = 120
-
     async def view(self, name: str, content: bytes) -> str:
         """Upload a file and return the content part of its page."""
         await self.client.put(name, content)

@@ -24,8 +24,6 @@ def address(pattern: str, page: str) -> str:
 
 
 class ViewerVersionTests(SharingCase):
-    timeout = 120
-
     async def replace(self, name: str, old: bytes, new: bytes) -> str:
         """Store two contents of a file in `photos`. Return the address of the viewer for the old one."""
         await self.client.put(name, old, self.photos)
@@ -99,8 +97,6 @@ class ViewerVersionTests(SharingCase):
 
 
 class MailAttachmentTests(test_mail.MailCase):
-    timeout = 120
-
     async def test_the_name_of_an_attachment_tells_its_format(self) -> None:
         head = b"Content-Type: application/octet-stream; name=a.ipynb\r\n\r\n"
         path = await self.deliver(head + notebook(prose("# Growth")))
@@ -109,8 +105,6 @@ class MailAttachmentTests(test_mail.MailCase):
 
 
 class ChatAttachmentTests(test_composing.ComposingCase):
-    timeout = 120
-
     async def test_a_notebook_is_read_further_than_other_texts(self) -> None:
         await self.begin()
         large = notebook(code("", result({"image/png": "A" * MAX_TEXT_BYTES})), prose("# End"))
