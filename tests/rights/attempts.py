@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cache
@@ -99,7 +100,7 @@ class _Attempt:
         return self.thing.user(self.role) in thing.roles(READ)
 
     def _is_own(self, row: str) -> bool:
-        return self.role in USERS - {DISABLED} and row.endswith(f"/{self.role}")
+        return self.role in USERS - {DISABLED} and _owner(row) == self.role
 
     def _protected(self, changed) -> list[str]:
         """Return the changed rows of the holder, and all that are not the user's own."""
@@ -176,6 +177,13 @@ def _roles(thing: Thing, row: Row) -> list[str]:
 
 def _kind(row: str) -> str:
     return row.partition("/")[0]
+
+
+def _owner(row: str) -> str:
+    """Return the end of the row's name, or the owner of a document's file."""
+    if _kind(row) == "document" and (cells := world().present.rows.get(row.encode())):
+        return json.loads(cells[b"head"][1])["owner"]
+    return row.partition("/")[2].rpartition("/")[2]
 
 
 def _describe(row: Row, roles: str, fault: str) -> str:
