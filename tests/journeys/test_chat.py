@@ -17,6 +17,11 @@ POST_MANY = """async ([texts, thread]) => {
     await fetch(`/chat/c/${channel}/messages`, {method: "POST", headers, body});
   }
 }"""
+_MARK_READ = """async (message) => {
+  const channel = document.querySelector(".timeline").dataset.channel;
+  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
+  await fetch(`/chat/c/${channel}/read`, {method: "POST", headers, body: JSON.stringify({message, thread: ""})});
+}"""
 # Scrolls to one end, and returns how far a visible message moves when the next page is added there.
 _JUMP_AT_END = """async (isTop) => {
   const list = document.querySelector(".messages");
@@ -269,7 +274,8 @@ class ChatJourney(Journey):
         for page, url, first in ((gerd, urls[1], 200), (hugo, urls[0], 300)):
             page.goto(url)
             page.evaluate(POST_MANY, [[f"n{number}" for number in range(first, first + 100)], ""])
-        expect(message(gerd, "n399")).to_be_visible()
+        # The page stores its position later, and a channel opens at the first unread message.
+        gerd.evaluate(_MARK_READ, message(gerd, "n399").get_attribute("data-id"))
         gerd.reload()
         expect(stored(gerd)).to_have_count(50)
         while gerd.get_by_role("link", name="Older messages").count():

@@ -97,15 +97,15 @@ class MailJourney(MailCase):
 
     def test_reading_a_conversation(self) -> None:
         """The user sees full-height HTML, loads images, opens earlier mail and saves an attachment."""
-        rosa = self.new_user("rosa")
-        page = rosa.page
+        rosina = self.new_user("rosina")
+        page = rosina.page
         requested: list[Request] = []
 
         def answer(route: Route) -> None:
             requested.append(route.request)
             route.fulfill(content_type="image/png", body=_PIXEL)
 
-        rosa.context.route("https://shop.example/**", answer)
+        rosina.context.route("https://shop.example/**", answer)
         first = EmailMessage()
         first["Message-ID"], first["Subject"] = "<first@shop.example>", "Your order"
         first.set_content("We have received your order.")
@@ -120,10 +120,10 @@ class MailJourney(MailCase):
         second.add_attachment("Total: 5", filename="invoice.txt")
         with smtplib.SMTP("127.0.0.1", self.cluster.smtp_port) as smtp:
             for message in (first, second):
-                message["From"], message["To"] = "Shop <news@shop.example>", "rosa@penncloud"
+                message["From"], message["To"] = "Shop <news@shop.example>", "rosina@penncloud"
                 smtp.send_message(message)
 
-        self.open(rosa, "Your order was sent")
+        self.open(rosina, "Your order was sent")
         text = page.frame_locator('iframe[title="Text of the message"]')
         expect(text.get_by_text("The end")).to_be_visible()
         frame = page.locator('iframe[title="Text of the message"]')
@@ -137,7 +137,7 @@ class MailJourney(MailCase):
         page.get_by_role("region", name="Earlier in this conversation").get_by_text("Shop").click()
         earlier = page.frame_locator(".thread iframe")
         expect(earlier.get_by_text("We have received your order.")).to_be_visible()
-        self.check_page(rosa)
+        self.check_page(rosina)
         page.get_by_role("button", name="Save invoice.txt to Files").click()
         page.get_by_role("button", name="Save here").click()
         page.get_by_role("link", name="Open folder").click()
@@ -165,14 +165,14 @@ class MailJourney(MailCase):
 
     def test_draft_is_not_lost_when_a_frontend_dies(self) -> None:
         """The draft is saved through another frontend, opened from the folder Drafts, and sent."""
-        wanda = self.new_user("wanda")
-        page = wanda.page
-        page.goto(self.origin(wanda) + "/mail/compose")
+        waldtraut = self.new_user("waldtraut")
+        page = waldtraut.page
+        page.goto(self.origin(waldtraut) + "/mail/compose")
         page.get_by_label("Subject").fill("Half a letter")
         self.drop(page, "notes.txt", "Dropped notes")
         expect(page.get_by_text("Draft saved")).to_be_visible()
-        cookies = {cookie["name"]: cookie["value"] for cookie in wanda.context.cookies()}
-        with wanda.ignoring("status of 50", "ERR_"):
+        cookies = {cookie["name"]: cookie["value"] for cookie in waldtraut.context.cookies()}
+        with waldtraut.ignoring("status of 50", "ERR_"):
             self.cluster.kill(cookies["penncloud_frontend"])
             page.get_by_role("textbox", name="Message").fill("Dear Wanda, ")
             expect(page.get_by_text("Draft saved")).to_be_visible()
@@ -184,15 +184,15 @@ class MailJourney(MailCase):
         )
         page.get_by_role("button", name="Cc Bcc").click()
         page.get_by_label("To", exact=True).press_sequentially("wan")
-        expect(page.get_by_role("option", name="wanda")).to_be_visible()
-        self.check_page(wanda)
+        expect(page.get_by_role("option", name="waldtraut")).to_be_visible()
+        self.check_page(waldtraut)
         page.keyboard.press("Enter")
-        expect(page.locator(".chip")).to_have_text(re.compile("wanda"))
+        expect(page.locator(".chip")).to_have_text(re.compile("waldtraut"))
         page.get_by_role("button", name="Send").click()
         expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
-        self.open(wanda, "Half a letter")
+        self.open(waldtraut, "Half a letter")
         expect(page.get_by_role("link", name="Download notes.txt")).to_be_visible()
-        page.goto(self.origin(wanda) + "/mail/drafts")
+        page.goto(self.origin(waldtraut) + "/mail/drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
 
     def test_recipients_of_a_reply_can_be_changed(self) -> None:
