@@ -18,6 +18,7 @@ DATES: Final = {
     "0.2.0": "2026-12-17",
     "0.3.0": "2026-12-25",
     "0.4.0": "2026-12-27",
+    "0.5.0": "2026-12-29",
 }
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"

@@ -11,6 +11,7 @@ mv tests ~/tests
 cp -a . ~/old
 rm -r ~/old/penncloud
 tar -xf ~/tests/processes/penncloud-0.4.0.tar.xz -C ~/old penncloud
+sed -i 's/^version = .*/version = "0.4.0"/' ~/old/pyproject.toml
 cp -a . ~/broken
 # It fails only after it has run on the data.
 echo 'import os, threading; threading.Timer(6, os._exit, [1]).start()' >>~/broken/penncloud/taps/single.py
