@@ -20,7 +20,7 @@ POST_MANY = """async ([texts, thread]) => {
 _MARK_READ = """async (message) => {
   const channel = document.querySelector(".timeline").dataset.channel;
   const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  await fetch(`/chat/c/${channel}/read`, {method: "POST", headers, body: JSON.stringify({message, thread: ""})});
+  await fetch(`/chat/c/${channel}/read`, {method: "POST", headers, body: JSON.stringify({message})});
 }"""
 # Scrolls to one end, and returns how far a visible message moves when the next page is added there.
 _JUMP_AT_END = """async (isTop) => {

@@ -48,7 +48,7 @@ def saved(image, file_format, **options):
 class PreviewTests(TestCase):
     def setUp(self):
         # The child has a low priority, so it gets little time beside other tests.
-        self.patch(renderer, "_TIMEOUT_S", self.timeout)
+        self.patch(renderer, "_TIMEOUT_S", self.getTimeout())
 
     async def render(self, content, kind="thumbnail", path=""):
         return await Renderer(reactor).render("ann", kind, path, pieces(content))
