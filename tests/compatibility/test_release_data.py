@@ -192,3 +192,15 @@ class Release04Tests(Since03Mixin, SynchronousTestCase):
         for owner, folder, start in (("dave", "junk", "Claim"), ("lab", "inbox", "Here")):
             found = dave.get(f"/mail/mailboxes/{owner}/folders/{folder}/messages")["messages"]
             self.assertRegex(found[0]["snippet"], f"^{start}.* 99$")
+
+
+class Release05Tests(Release04Tests):
+    release = (0, 5)
+
+    def check_data(self, is_restored=False):
+        """A restore makes a draft of scheduled mail, which may have been sent since the backup."""
+        with self.cloud.imap("hana", password_of("hana")) as client:
+            folder = "Drafts" if is_restored else "Scheduled"
+            wait_until(lambda: client.select(folder)[1] == [b"1"], f"{folder} is empty", PATIENCE_S)
+            self.assertIn(b"It is time.", client.fetch("1", "(BODY.PEEK[])")[1][0][1])
+        super().check_data(is_restored)
