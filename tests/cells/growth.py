@@ -89,7 +89,9 @@ class _Account:
         self.servers.table.calls.clear()
         with cProfile.Profile(builtins=False) as profile:
             self._send(request)
-        calls = sum(x.callcount for x in profile.getstats() if x.code.co_filename.startswith(_OURS))
+        # Python 3.15 lists built-in functions anyway, with their names as `code`.
+        functions = [x for x in profile.getstats() if not isinstance(x.code, str)]
+        calls = sum(x.callcount for x in functions if x.code.co_filename.startswith(_OURS))
         return Counts(len(self.servers.table.calls), self._reads["cells"], calls)
 
     def count_after_change(self, request):
