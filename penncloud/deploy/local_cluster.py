@@ -235,7 +235,9 @@ class LocalCluster:
             CoordinatorKeeper(
                 self._environment, agent.topology.machine, agent.directory, coordinators
             ),
-            DnsDuty(self._environment, self._layout, agent.cloud),
+            DnsDuty(
+                self._environment, self._layout, agent.cloud, lambda: agent.topology.coordinators
+            ),
             Renewal(self._environment, self._layout, lambda: self.agent.topology),
         ]
 

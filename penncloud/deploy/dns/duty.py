@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.dns import STATE_RECORD
@@ -12,16 +13,27 @@ from penncloud.deploy.loop import Loop
 from penncloud.platform.environment import Environment
 from penncloud.store.coordinator.records import read_record
 
+if TYPE_CHECKING:
+    from penncloud.deploy.dns.machine import Machine
+
 IDLE_INTERVAL_S: Final = 3.0
 
 
 class DnsDuty:
     """Only reads one record, until the administrator uses `penncloud dns`."""
 
-    def __init__(self, environment: Environment, layout: Layout, cloud: CloudAccess) -> None:
+    def __init__(
+        self,
+        environment: Environment,
+        layout: Layout,
+        cloud: CloudAccess,
+        coordinators: Callable[[], Sequence[str]],
+    ) -> None:
         self._environment = environment
         self._layout = layout
         self._cloud = cloud
+        self._coordinators = coordinators
+        self._machine: Machine | None = None
         self._loop = Loop(environment.reactor, "DNS", IDLE_INTERVAL_S, self._check)
         self._work: AsyncExitStack | None = None
 
@@ -36,6 +48,8 @@ class DnsDuty:
     async def _check(self) -> None:
         if self._work is None and (await read_record(self._cloud, STATE_RECORD)).value:
             await self._begin()
+        if self._machine is not None:
+            self._machine.use_coordinators(self._coordinators())
 
     async def _begin(self) -> None:
         from penncloud.deploy.dns.leader import Candidate
@@ -43,7 +57,8 @@ class DnsDuty:
 
         work = AsyncExitStack()
         opening = open_machine(self._environment, self._layout, self._cloud)
-        candidate = Candidate(await work.enter_async_context(opening))
+        self._machine = await work.enter_async_context(opening)
+        candidate = Candidate(self._machine)
         candidate.start()
         work.callback(candidate.stop)
         self._work = work

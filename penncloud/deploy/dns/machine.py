@@ -41,8 +41,8 @@ from penncloud.services.mail.authentication.sts_policies import configured_polic
 from penncloud.services.mail.authentication.wanted_records import dkim_record
 from penncloud.store.client.connect import connect_table
 from penncloud.store.client.directory import ClusterView
+from penncloud.store.client.store_table import StoreTable
 from penncloud.store.coordinator.machines import machine_of
-from penncloud.store.table import Table
 
 # After this time in DNS, all mail servers have seen a new key, and sign with it.
 KEY_SETTLED_S: Final = 86_400.0
@@ -56,7 +56,7 @@ class Machine:
     """A data directory with its connections. Methods raise PennCloudError."""
 
     def __init__(
-        self, environment: Environment, layout: Layout, cloud: CloudAccess, table: Table
+        self, environment: Environment, layout: Layout, cloud: CloudAccess, table: StoreTable
     ) -> None:
         topology = read_topology(layout)
         if topology is None:
@@ -70,6 +70,10 @@ class Machine:
         self._table = table
         self._keys: dict[str, DkimKeys] = {}
         self._lookups: dict[str, tuple[float, list[str]]] = {}
+
+    def use_coordinators(self, addresses: Sequence[str]) -> None:
+        """Find the store through these, too: those that the agent knew at its start may all be gone."""
+        self._table.use_coordinators(addresses)
 
     def zones(self, provider: Provider) -> Zones:
         if provider.name == "rfc2136":
