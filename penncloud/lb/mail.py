@@ -151,7 +151,11 @@ class MailBalancer:
     def _choose(self, rotation: ServerRotation, failed: Sequence[str]) -> NodeInfo | None:
         if len(self._clients) <= MAX_OWN_CONNECTIONS and (own := rotation.next_own(failed)):
             return own
-        return rotation.next([*failed, *rotation.backing_off()]) or rotation.next(failed)
+        return (
+            rotation.next([*failed, *rotation.backing_off()])
+            or rotation.next(failed)
+            or rotation.stalled(failed)
+        )
 
     def _local_factory(self, node: NodeInfo, service: str) -> IProtocolFactory | None:
         servers = self.environment.local_servers

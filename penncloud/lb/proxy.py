@@ -190,7 +190,7 @@ class Proxy:
         is_remote = chosen is not None and frontends.is_remote(chosen)
         if is_remote and len(self.clients) <= MAX_OWN_CONNECTIONS and is_lasting(head):
             return frontends.next_own(failed) or chosen
-        return chosen
+        return chosen or frontends.stalled(failed)
 
     def cookie(self, head: Head, frontend: NodeInfo, *, is_secure: bool) -> bytes:
         """Return the cookie that assigns a client to its frontend, or b"" if the assignment stays."""
@@ -310,7 +310,8 @@ class ProxyRequest(BodilessRequest):
         with tracing.context(self._request_id):
             self.log.warn("{id}: {error}", id=failed.id, error=str(error))
         self._failed.append(failed.id)
-        self._error_status = error.status
+        is_unavailable = error.can_retry and not self._proxy.frontends.available
+        self._error_status = 503 if is_unavailable else error.status
         if error.can_retry and len(self._failed) < MAX_ATTEMPTS:
             self._frontend = self._proxy.choose(self.head, self._failed)
         if self._frontend is not None:

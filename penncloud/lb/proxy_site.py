@@ -41,7 +41,7 @@ class ProxySite(ClientSite):
     def _choose(self, head: Head) -> NodeInfo | None:
         """Return the frontend for a request, or None if the balancer answers it."""
         is_own = head.target.partition(b"?")[0] == b"/healthz" and head.target != SERVING_TARGET
-        if is_own or not self.proxy.frontends.available:
+        if is_own or not (self.proxy.frontends.available or self.proxy.frontends.stalled()):
             return None
         try:
             requested_host(head)

@@ -17,6 +17,8 @@ from penncloud.store.client.directory import NodeInfo
 # A server that failed gets no clients for this time, which doubles with each further failure.
 FIRST_BACKOFF_S: Final = 0.5
 MAX_BACKOFF_S: Final = 8.0
+# On a busy machine, a server can count as dead for a moment. For this time, it is better than none.
+MAX_STALL_S: Final = 5.0
 CONNECT_TIMEOUT_S: Final = 2.0
 # A balancer with more web or mail connections prefers no servers, because one machine may not hold them.
 MAX_OWN_CONNECTIONS: Final = 2000
@@ -47,6 +49,7 @@ class ServerRotation:
         self._role = role
         self._nodes: dict[str, NodeInfo] = {}
         self._backoffs: dict[str, _Backoff] = {}
+        self._stalled_at: dict[str, float] = {}
         # An id, not an index, so that the order survives changes of the list.
         self._last_id = ""
         self.available: Sequence[NodeInfo] = ()
@@ -58,12 +61,23 @@ class ServerRotation:
         Suspected servers have missed heartbeats. They get new clients only if no server is live.
         """
         servers = sorted((node for node in nodes if node.role == self._role), key=lambda n: n.id)
+        suspected = {node.id for node in self._nodes.values() if node.state == "suspected"}
         self._nodes = {node.id: node for node in servers}
         enabled = [node for node in servers if node.enabled]
         live = [node for node in enabled if node.state == "live"]
         self.available = live or [node for node in enabled if node.state == "suspected"]
         own = [node for node in enabled if self._machine and node.machine == self._machine]
         self._own = [x for x in own if x in live] or [x for x in own if x.state == "suspected"]
+        # A server that stops is dead without being suspected first.
+        since = self._stalled_at | dict.fromkeys(suspected, self._clock.seconds())
+        self._stalled_at = {x.id: since[x.id] for x in own if x.state == "dead" and x.id in since}
+
+    def stalled(self, excluded: Collection[str] = ()) -> NodeInfo | None:
+        """Return a server of this machine that has only just fallen silent, as a last resort."""
+        for node_id, since in self._stalled_at.items():
+            if node_id not in excluded and self._clock.seconds() - since < MAX_STALL_S:
+                return self._nodes[node_id]
+        return None
 
     def is_remote(self, node: NodeInfo) -> bool:
         return bool(self._machine) and node.machine != self._machine

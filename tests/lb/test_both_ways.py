@@ -28,14 +28,16 @@ CLAIMS = "X-Forwarded-For: 192.0.2.6", "X-Forwarded-Proto: https", "X-Real-Ip: 1
 class ConnectedTests(ProxyCase):
     is_direct = False
 
-    async def start(self, **keys):
+    async def start(self, machine="", **keys):
         servers = LocalServers() if self.is_direct else None
         self.world = evolve(
             environment_for(self.world.reactor), local_servers=servers, max_clients=8
         )
         self.registry = CollectorRegistry()
         role = Lb(id="lb-1", port=0, mode="proxy", **keys)
-        self.node = LbNode(self.world, Cluster(), role, self.directory, self.registry)
+        self.node = LbNode(
+            self.world, Cluster(machine=machine), role, self.directory, self.registry
+        )
         await self.node.start()
         self.server = SiteServer(
             self.world,
@@ -150,6 +152,15 @@ class ConnectedTests(ProxyCase):
         await self.server.stop(0)
         self.assertEqual(await ours(OURS), 0)
         self.directory.set(replace(other.info(), state="dead"))
+        self.assertIn(b" 503 ", await self.again(client, get("/hi"), b"</html>"))
+
+    async def test_a_stalled_frontend_is_better_than_none(self):
+        await self.start(machine="machine-1")
+        client = await self.client()
+        for state in ("suspected", "dead"):
+            self.announce(state=state, machine="machine-1")
+        self.assertIn(b" 200 ", await self.again(client, get("/hi")))
+        await self.server.stop(0)
         self.assertIn(b" 503 ", await self.again(client, get("/hi"), b"</html>"))
 
     async def test_stopping_frontend_completes_its_requests(self):

@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.lb.connections import FrontendConnections
 from penncloud.lb.frontends import Frontends
-from penncloud.lb.rotation import FIRST_BACKOFF_S, MAX_BACKOFF_S
+from penncloud.lb.rotation import FIRST_BACKOFF_S, MAX_BACKOFF_S, MAX_STALL_S
 from penncloud.store.client.directory import NodeInfo, NodeState
 from tests.harness.environment import environment
 
@@ -75,6 +75,21 @@ class NewClientTests(FrontendsCase):
             [http(1, "suspected"), http(2, "dead"), http(3, "suspected", enabled=False)]
         )
         self.assertEqual(self.next_ids(2), ["http-1", "http-1"])
+
+    def test_a_stall_is_short_and_begins_with_suspicion(self):
+        clock = Clock()
+        frontends = Frontends(clock, "here")
+
+        def is_stalled(*states, machine="here"):
+            for state in states:
+                frontends.update([replace(http(1, state), machine=machine)])
+            return frontends.stalled() is not None
+
+        self.assertFalse(is_stalled("live", "dead"))
+        self.assertFalse(is_stalled("suspected", "dead", machine="there"))
+        self.assertTrue(is_stalled("suspected", "dead", "dead"))
+        clock.advance(MAX_STALL_S)
+        self.assertFalse(is_stalled("dead"))
 
     def test_order_survives_changes(self) -> None:
         """When a frontend is added or removed, no other one is skipped or chosen twice."""

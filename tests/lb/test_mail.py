@@ -189,6 +189,11 @@ class MailBalancerTests(TestCase):
         await own.stop()
         self.assertEqual(await self.greeting(), b"imap-1")
 
+    async def test_a_stalled_server_is_better_than_none(self):
+        for state in ("suspected", "dead"):
+            self.directory.set(replace(self.servers[1].node, machine="machine-1", state=state))
+        self.assertEqual(await self.greeting(), b"imap-2")
+
     async def test_connections_to_a_silent_machine_are_closed(self):
         node = replace(self.servers[0].node, machine="machine-3")
         self.directory.set(node, self.servers[1].node)
