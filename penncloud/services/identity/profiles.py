@@ -35,7 +35,7 @@ _MAX_WORD_CHARS: Final = 100
 _WORD: Final = regex.compile(r"[\p{L}\p{M}]+|\p{N}+")
 _ZONE: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
 # EST and MST have no daylight saving time, unlike most places whose people would type them.
-_NO_ZONES: Final = frozenset({"localtime", "Factory", "EST", "MST"})
+_NO_ZONES: Final = frozenset({"Factory", "EST", "MST"})
 _REGIONS: Final = (
     *("Africa/", "America/", "Antarctica/", "Arctic/", "Asia/", "Atlantic/"),
     *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
@@ -178,7 +178,9 @@ def find_zone(name: str) -> tzinfo | None:
 @cache
 def time_zones() -> Mapping[str, str]:
     """Return the names of all time zones, by their lower case."""
-    return {each.lower(): each for each in sorted(available_timezones() - _NO_ZONES)}
+    # Some installations have further files, such as localtime and build/etc/localtime.
+    names = sorted(each for each in available_timezones() - _NO_ZONES if each[0].isupper())
+    return {each.lower(): each for each in names}
 
 
 def city_zones() -> list[str]:
