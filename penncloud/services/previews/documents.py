@@ -187,7 +187,9 @@ def _read_html(source: str) -> Iterator[str]:
         parser.feed(source[start : start + _PIECE_CHARS])
         yield "".join(parser.pieces)
         parser.pieces.clear()
-    parser.close()
+    # As in browsers, an unfinished tag is no text. Older Pythons would need quadratic time for it.
+    if not parser.rawdata.startswith("<"):
+        parser.close()
     yield "".join(parser.pieces) + "\n"
 
 

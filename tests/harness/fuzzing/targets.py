@@ -329,6 +329,7 @@ def slack_payload(given):
 
 
 def slack_day(given):
+    LIMIT.leave_reactor()
     reader = PostReader({}, Names({"U1": "ada"}))
     conversation = Conversation("C1", "", "lab", "public", "", "", (), False, {}, ())
     with suppress(Unreadable):
@@ -419,6 +420,7 @@ def bulk_upload(given):
 
 
 def mbox(given):
+    LIMIT.leave_reactor()
     pieces = iter(_pieces(given, 64 + len(given) // 8))
     with suppress(Unreadable):
         for each in read_mbox(pieces, "", lambda: 0.0, 1 << 20, ""):

@@ -1,15 +1,19 @@
 """Inputs that the fuzzer has found."""
 
+from unittest.mock import Mock
+
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import parse_address
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.standard_forms import standardize
+from penncloud.services.chat.text import _dialect
 from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.formats.csv_tables import read_rows
 from penncloud.services.previews import office_html
+from penncloud.services.previews.documents import read_text
 from penncloud.services.push.protocol import retry_after_s
 from tests.harness.fuzzing.previews import office_files
 from tests.services.mail.message.test_parsing import calls_made_by
@@ -77,3 +81,15 @@ class FindingTests(SynchronousTestCase):
         cells = b'<c number-columns-repeated="-5"/><c><p>a</p></c>'
         _, _, sheet, *_ = office_files(b"<table-row>%b</table-row>" % cells)
         self.assertIn(b'<th scope="col">A</th>', office_html.render(sheet))
+
+    def test_an_unfinished_tag_is_not_parsed_again_from_each_bracket(self):
+        page = b"R&amp;D <p>at AT&T" + b"<m" * 2000
+        self.assertEqual(read_text("html", page), (b"R&D at AT&T", ""))
+        self.assertEqual(read_text("html", b"at AT&T"), (b"at AT&T", ""))
+        self.assertLess(calls_made_by(lambda: read_text("html", page)), 1000)
+
+    def test_a_chat_message_is_searched_for_a_diff_once(self):
+        pattern = Mock(wraps=_dialect._DIFF)
+        self.patch(_dialect, "_DIFF", pattern)
+        _dialect.parse("- a\n" * 20)
+        self.assertEqual(pattern.search.call_count, 1)

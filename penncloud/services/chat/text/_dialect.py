@@ -58,6 +58,7 @@ _ESCAPED_ITEM: Final = re.compile(r" *(?:\\-|\d+\\[.)])")
 _LITERAL_BACKSLASHES: Final = re.compile(r"\\[0-9A-Za-z\\]|¯\\_")
 _BEFORE_EMPHASIS: Final = frozenset("([{\"'“„\u2018«»¿¡—\u2013*_~")
 _AFTER_EMPHASIS: Final = re.compile(r"[)\]}\"'“”\u2019«»—\u2013*_~,;:!?…-]|\.(?!\w)")
+_DIFF: Final = re.compile(r"^(?:\+|@@ )", re.MULTILINE)
 _MAX_WORD_CHARACTERS: Final = 200
 # An emphasis that has begun before so many other marks does not end an address or a name.
 _MAX_OPEN_MARKS: Final = 20
@@ -146,7 +147,9 @@ def _fence(state: StateBlock, line: int, end: int, is_silent: bool) -> bool:
 
 
 def _list(state: StateBlock, line: int, end: int, is_silent: bool) -> bool:
-    is_diff = _line(state, line)[0] == "-" and re.search(r"^(?:\+|@@ )", state.src, re.MULTILINE)
+    if "is_diff" not in state.env:
+        state.env["is_diff"] = _DIFF.search(state.src) is not None
+    is_diff = state.env["is_diff"] and _line(state, line)[0] == "-"
     return not is_diff and rules_block.list_block(state, line, end, is_silent)
 
 
