@@ -1,9 +1,9 @@
 import asyncio
-from concurrent.futures import ThreadPoolExecutor
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from bench.day.clients import SyncClient, WrongAnswer
+from tests.event_loops import run
 
 
 class SlowAnswers(SyncClient):
@@ -33,12 +33,6 @@ async def poll_after_overlapping_upload(client):
     client.may_answer.set()
     await poll
     return await client.poll()
-
-
-def run(coroutine):
-    # After a journey, Playwright's event loop occupies the main thread.
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(asyncio.run, coroutine).result()
 
 
 class SyncClientTests(SynchronousTestCase):

@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from pycrdt import Doc, Text
 
 from bench.documents.sockets import connected
+from tests.event_loops import run
 from tests.waiting import PATIENCE_S
 
 
@@ -20,7 +21,7 @@ def document_path(user, page):
 
 def visit(user, path, appended=""):
     """Return the text of a document, after `appended` is stored at its end."""
-    return asyncio.run(asyncio.wait_for(_visit(user, path, appended), PATIENCE_S))
+    return run(asyncio.wait_for(_visit(user, path, appended), PATIENCE_S))
 
 
 async def _visit(user, path, appended):

@@ -174,16 +174,16 @@ class MailJourney(MailCase):
         cookies = {cookie["name"]: cookie["value"] for cookie in waldtraut.context.cookies()}
         with waldtraut.ignoring("status of 50", "ERR_"):
             self.cluster.kill(cookies["penncloud_frontend"])
-            page.get_by_role("textbox", name="Message").fill("Dear Wanda, ")
+            page.get_by_role("textbox", name="Message").fill("Dear Wally, ")
             expect(page.get_by_text("Draft saved")).to_be_visible()
         page.get_by_role("textbox", name="Message").press_sequentially("until tomorrow")
         page.get_by_role("link", name="Drafts").click()  # at once
         self.line(page, "Half a letter").click()
         expect(page.get_by_role("textbox", name="Message")).to_have_text(
-            "Dear Wanda, until tomorrow"
+            "Dear Wally, until tomorrow"
         )
         page.get_by_role("button", name="Cc Bcc").click()
-        page.get_by_label("To", exact=True).press_sequentially("wan")
+        page.get_by_label("To", exact=True).press_sequentially("waldt")
         expect(page.get_by_role("option", name="waldtraut")).to_be_visible()
         self.check_page(waldtraut)
         page.keyboard.press("Enter")

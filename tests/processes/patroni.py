@@ -70,6 +70,8 @@ class PatroniCluster:
                 stdout=log,
                 stderr=log,
                 cwd=self._directory,
+                # Trial's workers set PYTHONPATH for their own version of Python.
+                env={**os.environ, "PYTHONPATH": ""},
                 user=self._user,
                 start_new_session=True,
             )

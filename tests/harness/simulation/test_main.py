@@ -1,8 +1,6 @@
 from __future__ import annotations
 
 import io
-import os
-import select
 import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
@@ -12,6 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._main import run_parser
 from tests.harness.simulation.command import parser
 from tests.processes.cluster import program_environment
+from tests.waiting import PATIENCE_S, wait_until
 
 
 def simulate(*arguments: str) -> tuple[int, str, str]:
@@ -26,6 +25,14 @@ def children(pid: int) -> list[int]:
     """Return the child processes of a process."""
     with open(f"/proc/{pid}/task/{pid}/children") as file:
         return [int(child) for child in file.read().split()]
+
+
+def is_running(pid):
+    try:
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            return bool(file.read())  # That of a zombie is empty.
+    except OSError:
+        return False
 
 
 class SimulateTests(SynchronousTestCase):
@@ -57,13 +64,10 @@ class SimulateTests(SynchronousTestCase):
         ) as running:
             assert running.stdout is not None
             self.assertIn(b"FAILED", running.stdout.readline())
-            workers = [os.pidfd_open(pid) for pid in children(running.pid)]
+            workers = children(running.pid)
             running.kill()
         self.assertNotEqual(workers, [])
-        for worker in workers:
-            self.addCleanup(os.close, worker)
-            ended, _, _ = select.select([worker], [], [], 60)
-            self.assertEqual(ended, [worker])
+        wait_until(lambda: not any(map(is_running, workers)), "a worker is left", PATIENCE_S)
 
     def test_usage(self) -> None:
         for arguments in (("--seeds", "0"), ("--minutes", "-1"), ("--scenario", "none")):
