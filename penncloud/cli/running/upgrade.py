@@ -57,7 +57,7 @@ def add_to(commands: Any) -> None:
     add(
         "--force",
         action="store_true",
-        help="go on if the cloud cannot spare this machine, or it does not serve",
+        help="go on if the cloud cannot spare this machine, or it runs but does not serve",
     )
     add(
         "--timeout",

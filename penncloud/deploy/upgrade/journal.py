@@ -36,6 +36,7 @@ class Switch(msgspec.Struct, frozen=True):
     settings: dict[str, bytes]
     had_backup_key: bool = False
     has_failed: bool = False
+    began_at: float = 0.0
 
 
 class Journal:

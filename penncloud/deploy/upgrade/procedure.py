@@ -76,6 +76,7 @@ class Upgrade:
         """
         if (pending := self._journal.read()) is not None:
             self._report("Continuing an upgrade that has not ended")
+            pending = await self._with_later_changes(pending)
             if runner is None or await self._observer.problem(dict.fromkeys(pending.servers, "")):
                 return await self._revive(source, pending)
             if runner.installation != pending.new:
@@ -87,6 +88,19 @@ class Upgrade:
             await self._observer.end_turn(pending.machine)
         assert runner is not None
         return await self._upgrade(source, runner)
+
+    async def _with_later_changes(self, pending: Switch) -> Switch:
+        """Long after a killed upgrade, the machine may have other settings and fewer servers."""
+        observer = self._observer
+        if self._common.environment.now() - pending.began_at < TURN_S or pending.has_failed:
+            return pending
+        running = set()
+        with suppress(PennCloudError):
+            running = {node.id for node in observer.own_servers(await observer.cloud.view())}
+        left = {name: start for name, start in pending.servers.items() if name in running}
+        return replace(
+            pending, servers=left or pending.servers, settings=read_settings(observer.layout)
+        )
 
     async def _upgrade(self, source: Source, runner: Runner) -> Path:
         observer, old = self._observer, Path(runner.installation)
@@ -113,6 +127,7 @@ class Upgrade:
                     backup=backup,
                     settings=read_settings(observer.layout),
                     had_backup_key=await self._has_backup_key(),
+                    began_at=self._common.environment.now(),
                 )
                 return await self._switch(switch)
 

@@ -307,6 +307,24 @@ class FailureTests(UpgradeCase):
         self.assertEqual(len(self.audit()), 3)
         self.assertEqual(list(self.first.glob("releases/journal*")), [])
 
+    def forget_an_upgrade(self):
+        self.machine.effects["up 0.5"] = Deferred
+        self.addCleanup(self.assertNoResult, self.begin())
+        self.clock.advance(27 * 3600)
+        write(self.layout.etc / "cloud.json", "changed")
+
+    def test_a_forgotten_upgrade_skips_no_checks_after_a_server_is_removed(self):
+        self.forget_an_upgrade()
+        self.directory.set(*(x for x in self.directory.current.nodes if x.id != "http-1"))
+        self.fails("27 hours old", "0.6", runs="0.5")
+
+    def test_a_forgotten_upgrade_undoes_no_later_settings(self):
+        self.forget_an_upgrade()
+        self.machine.set_running(None)
+        self.machine.effects["up 0.6"] = self.machine.fail
+        self.fails("runs 0.4 again", "0.6")
+        self.assertEqual((self.layout.etc / "cloud.json").read_text(), "changed")
+
 
 class ProtectionTests(SynchronousTestCase):
     def test_root_refuses_code_that_the_servers_can_change(self):
