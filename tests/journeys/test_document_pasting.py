@@ -130,6 +130,16 @@ class PastingJourney(EditorJourney):
         self.check_pictures("One", "Two [2]")
         self.assertRegex(self.source(), r"^other a!\[One\].*\)x b$")
 
+    def test_a_picture_that_does_not_fit_is_stored_only_once(self):
+        self.open_editor("pastfull", ("a" * 998 + "\n\n") * 1000)
+        uploads = []
+        self.page.on("request", lambda x: "upload=" in x.url and uploads.append(x))
+        self.paste("One.png")
+        expect(self.page.get_by_text("A document can have up to")).to_be_visible()
+        self.assertEqual(
+            (self.text.get_by_text("Storing the picture").count(), len(uploads)), (0, 1)
+        )
+
     def test_pictures_are_chosen_dropped_described_and_deleted(self) -> None:
         self.open_editor("pastdrop", "a")
         with self.page.expect_file_chooser() as chooser:

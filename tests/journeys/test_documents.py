@@ -53,6 +53,29 @@ class TogetherJourney(DocumentJourney):
             each.goto(url)
         self.wait_for_text("zero one\ntwo\nthree", ann.page, *pages)
 
+    def test_unsent_text_of_a_guest_outlasts_the_login_page(self):
+        (ann,) = self.open_together("one\n", "gudrun.d")
+        link = self.call(ann, "POST", "/api/v1/links", {"path": "/Plan.md", "can_edit": True})
+        guest, url = self.new_visitor("guest"), f"{self.origin(ann)}/s/{link.json()['id']}?edit=1"
+        guest.page.goto(url)
+        wait_for_state(guest.page, "saved")
+        with self.offline(guest):
+            self.type_at(guest.page, "Control+End", "two")
+            guest.page.close()
+        page = guest.context.new_page()
+        page.goto(self.origin(ann) + "/login")
+        self.assertNotEqual(page.evaluate("localStorage.length"), 0)
+        page.goto(url)
+        self.wait_for_text("one\ntwo", ann.page, page)
+
+    def test_an_open_editor_keeps_nothing_after_a_logout(self):
+        (ann,) = self.open_together("secret\n", "lotte.d")
+        with self.offline(ann):
+            ann.page.evaluate("localStorage.clear()")  # as the login page does in another tab
+            self.type_at(ann.page, "Control+End", "x")
+            self.assertNotIn("document:", ann.page.evaluate("JSON.stringify(localStorage)"))
+        self.wait_for_file(ann, "secret\nx")
+
     def test_offline_typing_cursor_and_undo_outlast_a_renewal_for_a_differing_checksum(self):
         ann, bob = self.open_together("one\ntwo\n", "rena.d", "reto.d")
         with self.offline(bob):

@@ -11,16 +11,22 @@ const UNFINISHED = "unfinished-logout";
 /** The time until which shared items belong to the user who is logged in. Later ones wait for the next login. */
 export const SHARED_SEEN = "shared-seen";
 const SHARED_WAIT_MS = 3600_000;
+// The name and the unsent texts of a guest in documents belong to no login.
+const OF_GUEST = /^guest-|document:guest\//;
 
 // Other pages lack the session also if the server could not look for it.
 const isLoggedOut = !sessionName && document.body.classList.contains("logged-out");
+
+/** Return whether the user of this page has logged out in another tab. */
+export const hasLoginEnded = () => Boolean(userName) && localStorage.getItem(USER) !== userName;
 
 /** Clear a storage unless it is that of the present user. Return whether it had the data of another. */
 function takeOver(storage) {
   const previous = storage.getItem(USER);
   const hasEnded = previous !== null && previous !== userName;
   if (hasEnded || isLoggedOut) {
-    const kept = [UNFINISHED, SHARED_SEEN].map((key) => [key, storage.getItem(key)]);
+    const ofGuest = hasEnded ? [] : Object.keys(storage).filter((key) => OF_GUEST.test(key));
+    const kept = [UNFINISHED, SHARED_SEEN, ...ofGuest].map((key) => [key, storage.getItem(key)]);
     storage.clear();
     kept.filter(([, value]) => value !== null).forEach(([key, value]) => storage.setItem(key, value));
   }
@@ -72,7 +78,7 @@ export const forgotten = forget().catch(() => {});
 
 // Some browsers keep a page for the back button in spite of its header Cache-Control.
 addEventListener("pageshow", ({ persisted }) => {
-  if (persisted && userName && localStorage.getItem(USER) !== userName) {
+  if (persisted && hasLoginEnded()) {
     document.body.replaceChildren();
     location.reload();
   }

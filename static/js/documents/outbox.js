@@ -2,16 +2,19 @@
 // the document sends them. Sending an edit twice does no harm.
 
 import { Y } from "../../vendor/editor/libraries.mjs";
+import { hasLoginEnded } from "../app/privacy.js";
 import { fromBase64, toBase64 } from "./bytes.js";
 
 // Updates are joined up to this size, which keeps them within the server's limit on insertions.
 const JOINED_BYTES = 4_000;
 
-/** Store a value, or remove it for null. Return false if the storage is full or switched off. */
+/** Store a value, or remove it for null. Return false if the storage is full, switched off, or no longer this user's. */
 export function keep(key, value) {
   try {
     if (value === null) {
       localStorage.removeItem(key);
+    } else if (hasLoginEnded()) {
+      return false;
     } else {
       localStorage.setItem(key, value);
     }

@@ -7,7 +7,7 @@ export const root = document.querySelector("[data-document]");
 const { document: id, link } = root.dataset;
 
 export const isGuest = Boolean(link);
-export const storageKey = `document:${link || userName}:${id}`;
+export const storageKey = `document:${isGuest ? `guest/${link}` : userName}:${id}`;
 
 let guestName = kept("guest-name") ?? "";
 

@@ -10,7 +10,7 @@ import { cursorLine, inlineSyntax, takesFormats, unescapeMarks } from "./syntax.
 import { formatsFor, replaceRange } from "./typing.js";
 
 /** Return the link that contains the selection. */
-export function selectedLink(state) {
+function selectedLink(state) {
   const { from, to } = state.selection.main;
   const { spans, urls } = inlineSyntax(state, from);
   return [...spans, ...urls].find((span) => span.address !== undefined && to <= span.to);

@@ -8,6 +8,4 @@ export const phrases = EditorState.phrases.of({
   "Selection deleted": tr("Selection deleted"), // not translated: the key
   "current match": trc("read aloud before a found text", "current match"),
   "on line": trc("read aloud between a found text and a number", "on line"),
-  "replaced $ matches": tr("Replaced matches: {number}", { number: "$" }),
-  "replaced match on line $": tr("Replaced the match on line {number}", { number: "$" }),
 });

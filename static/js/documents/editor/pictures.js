@@ -42,12 +42,17 @@ async function storeFirst(view) {
     const { position } = view.state.field(waitingPictures)[0];
     const source = `![${escapeText(description ?? file.name.replace(/\.\w+$/, ""))}](${escapeAddress(path)})`;
     const insert = lineAt(view.state, position).cells ? fitIntoCell(source) : source;
-    return edit(view, { changes: { from: position, insert }, effects: ended.of(file), scrollIntoView: false });
+    const before = view.state.doc;
+    edit(view, { changes: { from: position, insert }, effects: ended.of(file), scrollIntoView: false });
+    // A full document drops the change together with its effect.
+    if (view.state.doc !== before) {
+      return true;
+    }
   } catch (error) {
-    view.dispatch({ effects: ended.of(file) });
     showNotice(error.message);
-    return false;
   }
+  view.dispatch({ effects: ended.of(file) });
+  return false;
 }
 
 async function storeAll(view) {
