@@ -14,7 +14,7 @@ tar -xf ~/tests/processes/penncloud-0.4.0.tar.xz -C ~/old penncloud
 sed -i 's/^version = .*/version = "0.4.0"/' ~/old/pyproject.toml
 cp -a . ~/broken
 # It fails only after it has run on the data.
-echo 'import os, threading; threading.Timer(6, os._exit, [1]).start()' >>~/broken/penncloud/taps/single.py
+echo 'import os, threading; threading.Timer(4, os._exit, [1]).start()' >>~/broken/penncloud/taps/single.py
 
 python3 -m venv /opt/penncloud
 /opt/penncloud/bin/pip install ~/old

@@ -247,16 +247,22 @@ class Upgrade:
         try:
             await runner.start(programs, installation, self._choices.timeout_s)
             deadline = clock.seconds() + self._choices.timeout_s
-            bad_at, earlier = clock.seconds(), await runner.crashes(programs)
+            earlier = crashes = await runner.crashes(programs)
+            good_since = None
             while True:
-                if problem := await self._observer.problem(switch.servers):
-                    bad_at, crashes = clock.seconds(), await runner.crashes(programs)
-                    earlier = min(earlier, crashes)  # systemd resets the number.
+                # A check waits for servers that are starting, so it can miss a crash.
+                problem = await self._observer.problem(switch.servers)
+                before, crashes = crashes, await runner.crashes(programs)
+                earlier = min(earlier, crashes)  # systemd resets the number.
+                if problem or crashes > before:
+                    good_since, ended = None, f"its servers have ended {crashes - earlier} times"
                     if crashes - earlier >= MAX_CRASHES:
-                        return f"its servers have ended {crashes - earlier} times"
-                    if bad_at >= deadline:
-                        return problem
-                elif clock.seconds() - bad_at >= STEADY_S:
+                        return ended
+                    if clock.seconds() >= deadline:
+                        return problem or ended
+                elif good_since is None:
+                    good_since = clock.seconds()
+                elif clock.seconds() - good_since >= STEADY_S:
                     return ""
                 await deferLater(clock, _POLL_S)
         except (PennCloudError, OSError) as error:

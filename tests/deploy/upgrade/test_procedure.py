@@ -7,7 +7,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 from twisted.internet.defer import CancelledError, Deferred
-from twisted.internet.task import Clock
+from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.layout import Layout
@@ -281,6 +281,26 @@ class FailureTests(UpgradeCase):
             self.clock.callLater(3, self.machine.set_running, None)
 
         self.machine.effects["up 0.5"] = die_soon
+        self.fails("runs 0.4 again")
+
+    def test_the_wait_for_a_first_answer_does_not_count_as_serving(self):
+        async def start_slowly():
+            async def late_view(_):
+                patch.restore()
+                await deferLater(self.clock, 8)
+                return await self.directory.view()
+
+            patch = self.patch(MemoryDirectory, "view", late_view)
+            self.clock.callLater(10, self.machine.set_running, None)
+
+        self.machine.effects["up 0.5"] = start_slowly
+        self.fails("runs 0.4 again")
+
+    def test_it_goes_back_if_the_release_crashes_between_the_checks(self):
+        async def crashes(*_):
+            return int(self.clock.seconds()) // 3 if self.machine.version == "0.5" else 0
+
+        self.patch(Detached, "crashes", crashes)
         self.fails("runs 0.4 again")
 
     def test_converted_data_needs_a_restore_or_a_corrected_release(self):
