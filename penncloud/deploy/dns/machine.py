@@ -72,7 +72,7 @@ class Machine:
         self._lookups: dict[str, tuple[float, list[str]]] = {}
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Find the store through these, too: those that the agent knew at its start may all be gone."""
+        """Also use these coordinators, because the configured ones may be gone."""
         self._table.use_coordinators(addresses)
 
     def zones(self, provider: Provider) -> Zones:
