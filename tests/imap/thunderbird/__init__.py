@@ -29,7 +29,7 @@ def _preferences(user, domain, imap_port, submission_port):
         "mail.smtpserver.smtp1.username": user,
         "mail.smtpserver.smtp1.authMethod": 3,
         "mail.shell.checkDefaultClient": False,
-        "mailnews.show_send_progress": False,  # Nobody could close this dialog.
+        "mailnews.show_send_progress": False,  # An open dialog would block the script.
         "mailnews.start_page.enabled": False,
         "network.manage-offline-status": False,  # The machine has no network.
         "offline.autoDetect": False,
