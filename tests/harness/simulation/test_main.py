@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._main import run_parser
 from tests.harness.simulation.command import parser
 from tests.processes.cluster import program_environment
-from tests.waiting import PATIENCE_S, wait_until
+from tests.waiting import wait_until
 
 
 def simulate(*arguments: str) -> tuple[int, str, str]:
@@ -67,7 +67,7 @@ class SimulateTests(SynchronousTestCase):
             workers = children(running.pid)
             running.kill()
         self.assertNotEqual(workers, [])
-        wait_until(lambda: not any(map(is_running, workers)), "a worker is left", PATIENCE_S)
+        wait_until(lambda: not any(map(is_running, workers)), "a worker is left", 60)
 
     def test_usage(self) -> None:
         for arguments in (("--seeds", "0"), ("--minutes", "-1"), ("--scenario", "none")):
