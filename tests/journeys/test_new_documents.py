@@ -51,7 +51,7 @@ class NewDocumentsJourney(Journey):
     def test_an_attendee_opens_the_notes_of_an_event(self) -> None:
         nora, nils = self.new_user("docnora"), self.new_user("docnils")
         page, origin = nora.page, self.origin(nora)
-        page.goto(f"{origin}/calendar/new")
+        page.goto(f"{origin}/calendar/new?start=2037-03-04T10:00")
         page.get_by_label("Title").fill("Review")
         page.get_by_role("combobox", name="Attendees").fill("docnils")
         page.get_by_role("option", name="docnils").click()
