@@ -4,7 +4,6 @@ Their network has no way out. The test's own namespace in it has BIND, Pebble an
 Without --long, there is only the first machine.
 """
 
-import contextlib
 import imaplib
 import re
 import smtplib
@@ -132,16 +131,17 @@ class ThreeMachinesTests(SynchronousTestCase):
         served = [(443, name) for name in (HOST, f"mta-sts.{DOMAIN}", f"autoconfig.{DOMAIN}")]
         served += (465, HOST), (993, HOST)
 
-        def are_trusted():
-            with contextlib.suppress(ssl.SSLCertVerificationError):
-                for address in self.addresses:
-                    for port, name in served:
+        def refusal():
+            for address in self.addresses:
+                for port, name in served:
+                    try:
                         with socket.create_connection((address, port), PATIENCE_S) as client:
                             context.wrap_socket(client, server_hostname=name).close()
-                return True
-            return False
+                    except ssl.SSLCertVerificationError as error:
+                        return f"{name} at {address}:{port}: {error}"
+            return ""
 
-        wait_until(are_trusted, "the certificate is not used", PATIENCE_S)
+        wait_until(lambda: not refusal(), refusal, PATIENCE_S)
 
     def check_mail(self):
         self.assertEqual(self.bind.lookup(DOMAIN, "MX"), [f"10 {HOST}."])

@@ -98,6 +98,20 @@ class PublicCertificateTests(PebbleTestCase):
         await renewal.renew(ignore_pause=True)
         self.assertEqual(await read_certificate(self.frontend.table), extended)
 
+    async def test_late_names_do_not_wait_unless_another_one_would_be_lost(self):
+        aliases = [f"{each}.example.org" for each in ("mta-sts", "autoconfig", "autodiscover")]
+        zone, table = Zone({NAMES[0]: [{"A": "192.0.2.1"}]}), self.frontend.table
+        cluster = msgspec.structs.replace(self.cluster, domain="example.org")
+        renewal = CertificateRenewal(self.environment, table, cluster, DnsClient(zone))
+        await self.start_balancer()
+        await renewal.renew()
+        for each in aliases[:2]:
+            zone.records[each] = [("CNAME", NAMES[0])]
+            self.assertTrue(await renewal.renew())
+        zone.records[aliases[2]] = zone.records.pop(aliases[0])
+        self.assertFalse(await renewal.renew())
+        self.assertEqual((await read_certificate(table)).names, NAMES + aliases[:2])
+
     async def renewal_for(self, domains, *aliases):
         records = {name: [{"A": "192.0.2.1"}] for name in (NAMES[0], *aliases)}
         cluster = msgspec.structs.replace(self.cluster, other_domains=domains)

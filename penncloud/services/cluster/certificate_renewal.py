@@ -110,8 +110,18 @@ class CertificateRenewal:
             return True
         by_dns = await self._challenges.hosts() if self._challenges else set()
         # Connecting a provider is a remedy, so it ends the pause.
-        if by_dns and before.failures and not before.tried_dns:
+        has_new_provider = by_dns and before.failures and not before.tried_dns
+        if has_new_provider:
             ignore_pause |= before.error_type not in _ERRORS_OF_AUTHORITY
+        optional: list[str] = []
+        for_apps: list[str] = []
+        # Every other attempt leaves the optional names out, so that they cannot prevent a renewal.
+        if has_new_provider or not (is_needed and before.failures % 2):
+            optional = await self._leading_here(map(policy_host, domains))
+            for_apps = await self._leading_here(app_hosts(domains)) if with_app_hosts else []
+        # New records can appear just after an order. Orders that only add names cannot go on forever.
+        if known and not before.failures:
+            ignore_pause |= set(known) < {*public_names(self._cluster), *optional, *for_apps}
         if now < before.next_at and (before.is_ordering or not ignore_pause):
             return False
         started = msgspec.structs.replace(before, next_at=now + _ORDER_S, is_ordering=True)
@@ -119,12 +129,6 @@ class CertificateRenewal:
             await self._row.put_if_version(RENEWAL, stored.version, started)
         except Conflict:
             return False
-        optional: list[str] = []
-        for_apps: list[str] = []
-        # Every other attempt leaves the optional names out, so that they cannot prevent a renewal.
-        if not (is_needed and before.failures % 2):
-            optional = await self._leading_here(map(policy_host, domains))
-            for_apps = await self._leading_here(app_hosts(domains)) if with_app_hosts else []
         try:
             certificate = await self._order_either_way(present, optional + for_apps, by_dns)
         except PennCloudError as error:

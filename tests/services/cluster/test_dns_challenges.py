@@ -1,5 +1,6 @@
 """Certificates by DNS when something fails. `documentation.test_three_machines` has the success."""
 
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
@@ -7,7 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.dns import DnsClient
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
-from penncloud.services.cluster.certificates import read_renewal_state
+from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
 from penncloud.services.cluster.dns_calls import DnsCallFailed
 from penncloud.services.cluster.dns_challenges import MAX_SPREAD_S, wait_for_challenge
 from tests.lb.test_certificate import NAMES, PebbleTestCase
@@ -67,9 +68,9 @@ class HiddenProvider:
 
 
 class FallbackTests(PebbleTestCase):
-    def renew(self, provider):
+    def renew(self, provider, dns=None):
         table = self.frontend.table
-        return CertificateRenewal(self.environment, table, self.cluster, None, provider).renew()
+        return CertificateRenewal(self.environment, table, self.cluster, dns, provider).renew()
 
     async def test_port_80_serves_if_the_authority_does_not_see_the_zone(self):
         await self.start_balancer()
@@ -86,3 +87,13 @@ class FallbackTests(PebbleTestCase):
         state = await read_renewal_state(self.frontend.table)
         self.assertIn("with DNS: the key is refused; with HTTP: ", state.error)
         self.assertIn("penncloud dns status", state.remedy)
+
+    async def test_the_first_order_with_a_provider_has_all_names_after_a_failure_without(self):
+        self.cluster = replace(self.cluster, domain="example.org")
+        names = [*NAMES, "mta-sts.example.org", "autoconfig.example.org"]
+        with self.assertRaises(OrderFailed):
+            await self.renew(None)
+        await self.start_balancer()
+        zone = Zone({each: [{"A": "192.0.2.1"}] for each in names})
+        await self.renew(HiddenProvider(), DnsClient(zone))
+        self.assertEqual((await read_certificate(self.frontend.table)).names, names)
