@@ -62,13 +62,23 @@ DETECTED: Final = (
 )
 # One mutant for each checker of histories and each protocol. The others run with the disasters.
 QUICK: Final = ("request-ids", "read-committed", "read-without-quorum", "own-sync")
+# Seeds to try first. If a change makes one useless, its test only takes longer.
+LIKELY_SEEDS: Final = {
+    "request-ids": 5,
+    "used-values": 11,
+    "values-in-log": 7,
+    "read-without-quorum": 50,
+    "commit-old-term-by-count": 132,
+    "joint": 5,
+}
 
 
 def detect(rule: str, name: str) -> tuple[int, str] | None:
-    """Return the first seed that detects the mutant, and its violations."""
+    """Return a seed that detects the mutant, and its violations."""
     scenario = SCENARIOS[name]
+    seeds = RAFT_SEEDS if isinstance(scenario, RaftScenario) else CLUSTER_SEEDS
     with mutant(rule):
-        for seed in RAFT_SEEDS if isinstance(scenario, RaftScenario) else CLUSTER_SEEDS:
+        for seed in sorted(seeds, key=lambda each: each != LIKELY_SEEDS.get(rule)):
             result = scenario.simulate(seed)
             if result.failed:
                 return seed, "\n".join(result.violations)
