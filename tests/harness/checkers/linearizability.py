@@ -4,17 +4,20 @@ See "Testing for linearizability" (Lowe, 2017). The search tries operations in e
 invocations and returns allow, and remembers each visited pair (set of linearized operations, state).
 Operations with unknown outcome may be linearized anywhere after their invocation, or never.
 
-Three rules keep the search small:
+Four rules keep the search small:
 
 - A read-only operation that matches the present state is linearized at once, without alternatives: in any
   valid order it can be moved to this place. (A write of the present value cannot: it may be needed later.)
 - An operation with unknown outcome is skipped where it would not change the state.
 - Of several equal operations with unknown outcome, the one invoked first is linearized first.
+- A value is not replaced while a remaining `get` has read it, unless a remaining operation can restore it.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from attrs import define, frozen
@@ -91,6 +94,18 @@ def _equal_predecessors(operations: Sequence[Operation]) -> dict[int, int]:
     return predecessors
 
 
+def _readers_and_writers(operations: Sequence[Operation]) -> tuple[dict[Any, int], dict[Any, int]]:
+    """Map each value to the bits of the operations that have read it, and of those that may write it."""
+    readers: dict[Any, int] = defaultdict(int)
+    writers: dict[Any, int] = defaultdict(int)
+    for number, operation in enumerate(operations):
+        if operation.kind != "get":
+            writers[None if operation.kind == "delete" else operation.arguments[-1]] |= 1 << number
+        elif operation.outcome is Outcome.DONE:
+            readers[operation.result] |= 1 << number
+    return readers, writers
+
+
 def _build_list(operations: Sequence[Operation]) -> _Entry:
     """Return the head of a list of all invocations and returns, in order."""
     events: list[tuple[int, _Entry]] = []
@@ -119,15 +134,31 @@ def check(
     operations = [o for o in operations if o.outcome is not Outcome.FAILED]
     if not operations:
         return None
+    found = _search(operations, model, state, max_steps, looks_ahead=True)
+    if found is not None:
+        # Looking ahead ends at the write before a stale read. The read is the better report.
+        with suppress(Undecided):
+            return _search(operations, model, state, max_steps, looks_ahead=False) or found
+    return found
+
+
+def _search(
+    operations: Sequence[Operation], model: Model, state: Any, max_steps: int, *, looks_ahead: bool
+) -> NotLinearizable | None:
     remaining = sum(operation.outcome is Outcome.DONE for operation in operations)
     head = _build_list(operations)
     predecessors = _equal_predecessors(operations)
+    readers, writers = _readers_and_writers(operations)
     placed = 0
     stack: list[tuple[_Entry, Any, bool]] = []
     visited: set[tuple[int, Any]] = set()
     best: tuple[Operation, ...] = ()
     failed = operations[0]
     entry: _Entry = head.after
+
+    def is_irreplaceable() -> bool:
+        return looks_ahead and readers[state] & ~placed != 0 and writers[state] & ~placed == 0
+
     while remaining:
         if entry.is_call:
             next_state = model(state, entry.operation)
@@ -138,6 +169,7 @@ def check(
             if (
                 not is_redundant
                 and next_state is not IMPOSSIBLE
+                and (next_state == state or not is_irreplaceable())
                 and (placed | bit, next_state) not in visited
             ):
                 visited.add((placed | bit, next_state))

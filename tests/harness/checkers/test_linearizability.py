@@ -138,6 +138,17 @@ class RegisterTests(SynchronousTestCase):
         self.assertEqual(found.operation.kind, "get")
         self.assertIn("no order", str(found))
 
+    def test_reports_a_stale_read_and_not_the_write_before_it(self) -> None:
+        history = [op(1, 2, "put", A), op(3, 4, "put", B), op(5, 6, "get", result=A)]
+        self.assertIs(check(history, register, None).operation, history[2])
+
+    def test_many_slow_writes_are_decided_if_their_values_are_read(self) -> None:
+        history = [op(n, 200 + n, "put", b"%d" % n) for n in range(14)]
+        history += [op(100 - 2 * n, 101 - 2 * n, "get", result=b"%d" % n) for n in range(14)]
+        self.assertIsNone(check(history, register, None, 1000))
+        history.append(op(300, 301, "get", result=b"1"))
+        self.assertIsInstance(check(history, register, None, 1000), NotLinearizable)
+
     def test_step_limit(self) -> None:
         history = [op(n, 100 + n, "put", b"%d" % n) for n in range(14)]
         history.append(op(200, 201, "get", result=C))
