@@ -78,7 +78,11 @@ class Seating:
 
     def is_regrouping(self) -> bool:
         plan = self.plan()
-        return plan is not None and plan.is_pending
+        if plan is None or self._raft.node is None:
+            return False
+        log = self._raft.node.log
+        # A change that is not committed can be lost with the leader's machine.
+        return plan.is_pending or log.membership_index > log.commit
 
     def _machine(self, name: str, agent: str) -> Machine:
         session = self._servers.sessions.get(agent)

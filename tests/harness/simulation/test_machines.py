@@ -60,3 +60,7 @@ class MachineTests(SimulationCase):
             if result.counts["machines destroyed"]:
                 return
         self.fail("no machine was destroyed")
+
+    def test_the_cloud_is_not_called_safe_before_its_third_voter_is_committed(self):
+        result = self.simulate("machines", 3000939)
+        self.assertEqual((result.violations, result.counts["machines destroyed"]), ([], 1))
