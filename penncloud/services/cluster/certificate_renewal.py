@@ -119,7 +119,7 @@ class CertificateRenewal:
         if has_new_provider or not (is_needed and before.failures % 2):
             optional = await self._leading_here(map(policy_host, domains))
             for_apps = await self._leading_here(app_hosts(domains)) if with_app_hosts else []
-        # New records can appear just after an order. Orders that only add names cannot go on forever.
+        # Skip the pause if the order only adds names. The number of names limits such orders.
         if known and not before.failures:
             ignore_pause |= set(known) < {*public_names(self._cluster), *optional, *for_apps}
         if now < before.next_at and (before.is_ordering or not ignore_pause):

@@ -95,7 +95,7 @@ def _equal_predecessors(operations: Sequence[Operation]) -> dict[int, int]:
 
 
 def _readers_and_writers(operations: Sequence[Operation]) -> tuple[dict[Any, int], dict[Any, int]]:
-    """Map each value to the bits of the operations that have read it, and of those that may write it."""
+    """Return bit masks of the reads and of the possible writes of each value."""
     readers: dict[Any, int] = defaultdict(int)
     writers: dict[Any, int] = defaultdict(int)
     for number, operation in enumerate(operations):
