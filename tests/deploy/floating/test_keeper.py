@@ -170,6 +170,21 @@ class KeeperTests(SynchronousTestCase):
                 )
             )
 
+    def test_a_client_that_reconnects_at_once_does_not_reach_the_leaving_holder(self):
+        client, keeper = self.host("client"), Keeper(self, "a")
+        until(lambda: keeper.ask().holds)
+        self.addCleanup(self.a.call(socket.create_server, ("", 443)).close)
+        with (
+            client.call(socket.create_connection, (ADDRESS, 443), PATIENCE_S) as first,
+            client.call(socket.socket) as second,
+        ):
+            second.setblocking(False)
+            keeper.process.terminate()
+            self.assertRaises(ConnectionResetError, first.recv, 1)
+            second.connect_ex((ADDRESS, 443))
+            keeper.process.wait()
+            self.assertEqual(self.shell("client", "ss -Htn state established"), "")
+
     def test_a_slow_keepalived_is_no_defect_when_an_order_is_taken_back(self):
         first, second = Keeper(self, "a"), Keeper(self, "b", machine_number=2)
         first.ask()
