@@ -105,7 +105,7 @@ class Interface:
 
     def release(self) -> None:
         """Reset the connections, so that clients connect again at once, and remove the address."""
-        # Without this route, the address can send resets, but accepts no connection that nobody would end.
+        # Stop receiving first, or a client could reconnect to this machine. Resets can still be sent.
         _run("ip", "route", "delete", "table", "local", "local", *self.words[:3])
         _run("ss", "--kill", "-Htn", "state", "connected", "src", str(self.floating.ip))
         _run("ip", "address", "delete", *self.words[:3])
