@@ -215,8 +215,9 @@ class Cluster:
         network = self.world.network
         network.cut_links.clear()
         network.extra_latency_s.clear()
-        network.bandwidth_limits.clear()
         network.quality.loss_rate = 0.0
+        for link in list(network.bandwidth_limits):
+            network.end_bandwidth_limit(link)
         for host in self.hosts:
             host.disk.operations_until_power_cut = None
             host.disk.slowdown = 1.0

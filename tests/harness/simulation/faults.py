@@ -171,7 +171,7 @@ class NarrowLink:
         cluster.world.network.bandwidth_limits[self.source, self.target] = self.bytes_per_s
 
     def end(self, cluster: Cluster) -> None:
-        cluster.world.network.bandwidth_limits.pop((self.source, self.target), None)
+        cluster.world.network.end_bandwidth_limit((self.source, self.target))
 
 
 @frozen

@@ -18,7 +18,7 @@ from tests.harness.simulation.timeline import NS, Timeline
 if TYPE_CHECKING:
     from tests.harness.simulation.host import Host
     from tests.harness.simulation.process import Process
-    from tests.harness.simulation.sockets import Port, Socket
+    from tests.harness.simulation.sockets import Port, Socket, Wire
 
 # Retransmission delay, doubled up to the maximum, and the time after which a sender gives up.
 # (Linux retries for 15 minutes; no test depends on that.)
@@ -52,6 +52,8 @@ class Network:
         # Ports whose traffic contains the real time. Its content is not part of the trace's digest.
         self.nondeterministic_ports: set[int] = set()
         self.bandwidth_limits: dict[tuple[str, str], float] = {}
+        # The wires that have sent something under each of these limits, as an ordered set.
+        self.limited_wires: dict[tuple[str, str], dict[Wire, None]] = {}
         # Called with all that a process writes to a socket.
         self.observers: list[Callable[[Socket, bytes], None]] = []
         # Time until which each link is busy with earlier segments.
@@ -117,6 +119,13 @@ class Network:
             delay_s += RETRY_S
         delay_s += self.extra_latency_s.get(link, 0.0)
         return int(delay_s * NS) + 1
+
+    def end_bandwidth_limit(self, link: tuple[str, str]) -> None:
+        """Restore the full speed of a link, also for the segments that wait for it."""
+        if self.bandwidth_limits.pop(link, None) is not None:
+            self._busy_until_ns.pop(link, None)
+            for wire in self.limited_wires.pop(link, ()):
+                wire.reschedule()
 
     def reaches(self, source: Host, target: Host) -> bool:
         """Return whether a segment sent now would arrive."""

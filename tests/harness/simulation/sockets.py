@@ -74,11 +74,25 @@ class Wire:
         self._retry_s = RETRY_S
 
     def send(self, kind: str, data: bytes = b"") -> None:
-        network = self._network
+        self.unread_bytes += len(data)
+        self._schedule(kind, data)
+
+    def reschedule(self) -> None:
+        """Compute the arrival of all segments in flight again, at the link's present speed."""
+        if self._event is not None:
+            self._event.cancel()
+        segments, self._in_flight = self._in_flight, deque()
+        self._event, self._last_ns = None, 0
+        for _, kind, data in segments:
+            self._schedule(kind, data)
+
+    def _schedule(self, kind: str, data: bytes) -> None:
+        network, link = self._network, (self._sender.host.name, self._receiver.host.name)
+        if link in network.bandwidth_limits:
+            network.limited_wires.setdefault(link, {})[self] = None
         now_ns = network.timeline.now_ns
         delay_ns = network.delay_ns(self._sender.host, self._receiver.host, len(data))
         self._last_ns = max(self._last_ns, now_ns + delay_ns)
-        self.unread_bytes += len(data)
         self._in_flight.append((self._last_ns, kind, data))
         if self._event is None:
             self._event = network.timeline.at(self._last_ns, self._deliver)
