@@ -150,6 +150,13 @@ class Replica:
         """Return whether this is the primary, and another server has a member or learner."""
         return isinstance(self.role, Primary) and server_id in self.role.peers
 
+    def is_offering(self, number: int) -> bool:
+        """Return whether this is the primary, and a learner waits for checkpoint `number`."""
+        return isinstance(self.role, Primary) and any(
+            peer.state == "checkpoint" and peer.offered and peer.offered.number == number
+            for peer in self.role.peers.values()
+        )
+
     def lag(self) -> dict[str, int]:
         """Return how many entries each other replica lacks, or nothing if this is not the primary."""
         if not isinstance(self.role, Primary):

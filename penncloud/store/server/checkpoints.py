@@ -2,17 +2,18 @@
 
 The engine divides a checkpoint into pieces (`lsm.transfer`). This module limits the throughput in each
 direction and the number of transfers. A checkpoint stays open until `SENT_S` after its last piece was sent,
-which may be requested again, or until no piece was requested for `IDLE_S`. A server that requests more
-transfers than allowed, or an old checkpoint, gets no answer. The primary then offers the latest checkpoint
-again.
+which may be requested again, or until no piece was requested for `IDLE_S`. One that no learner waits for is
+closed as soon as another needs its place. A server that requests more transfers than allowed, or an old
+checkpoint, gets no answer. The primary then offers the latest checkpoint again.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 from zlib import crc32
 
-from attrs import define, frozen
+from attrs import define, field, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.errors import DiskError
@@ -48,6 +49,7 @@ class _Outgoing:
     export: CheckpointExport
     expiry: Any = None
     is_sent: bool = False
+    is_wanted: Callable[[], bool] = field(init=False)
 
 
 class CheckpointTransfers:
@@ -81,11 +83,17 @@ class CheckpointTransfers:
 
     # -- sending ---------------------------------------------------------------------------------
 
-    async def read(self, tablet: int, number: int, offset: int) -> PieceRead | None:
-        """Return the piece at `offset` of checkpoint `number`, or None if it cannot be sent now."""
+    async def read(
+        self, tablet: int, number: int, offset: int, is_wanted: Callable[[], bool] = lambda: True
+    ) -> PieceRead | None:
+        """Return the piece at `offset` of checkpoint `number`, or None if it cannot be sent now.
+
+        `is_wanted` tells later whether a learner still waits for the rest.
+        """
         outgoing = self._outgoing.get((tablet, number)) or self._open(tablet, number)
         if outgoing is None:
             return None
+        outgoing.is_wanted = is_wanted
         self._postpone_expiry(tablet, number, outgoing)
         try:
             piece = await outgoing.export.read(offset)
@@ -104,7 +112,7 @@ class CheckpointTransfers:
         return PieceRead(piece.data, crc32(piece.data), piece.is_last)
 
     def _open(self, tablet: int, number: int) -> _Outgoing | None:
-        if sum(not outgoing.is_sent for outgoing in self._outgoing.values()) >= self._transfers:
+        if not self._make_room():
             return None
         try:
             export = self._engine.export_checkpoint(tablet, number)
@@ -115,6 +123,17 @@ class CheckpointTransfers:
             return None
         outgoing = self._outgoing[tablet, number] = _Outgoing(export)
         return outgoing
+
+    def _make_room(self) -> bool:
+        """Return whether another transfer can start. Close an abandoned one if that is necessary."""
+        unfinished = [key for key, outgoing in self._outgoing.items() if not outgoing.is_sent]
+        if len(unfinished) < self._transfers:
+            return True
+        for key in unfinished:
+            if not self._outgoing[key].is_wanted():
+                self._close(*key)
+                return True
+        return False
 
     def _postpone_expiry(self, tablet: int, number: int, outgoing: _Outgoing) -> None:
         seconds = SENT_S if outgoing.is_sent else IDLE_S

@@ -318,7 +318,12 @@ class ReplicaDriver:
 
     async def _send_piece(self, wanted: ReadPiece) -> None:
         context = self._context
-        piece = await context.transfers.read(self.id, wanted.number, wanted.offset)
+        piece = await context.transfers.read(
+            self.id,
+            wanted.number,
+            wanted.offset,
+            is_wanted=lambda: not self._has_ended and self.replica.is_offering(wanted.number),
+        )
         if piece is None:
             self.replica.on_checkpoint_deleted(wanted.to, wanted.number, context.clock.seconds())
             return
