@@ -15,6 +15,7 @@ from attrs import define, field, frozen
 from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
+from penncloud.store.client.directory import NoSuchNode
 from penncloud.store.table import (
     Conflict,
     InvalidRequest,
@@ -112,7 +113,7 @@ class Workload:
             result = await asking
         except Conflict as conflict:
             self.history.done(operation, (conflict.value,))
-        except LimitExceeded:
+        except (LimitExceeded, NoSuchNode):
             self.history.failed(operation)
         except Unavailable:
             pass

@@ -14,7 +14,6 @@ from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.connection import ServerConnection
-from penncloud.store.client.directory import NoSuchNode
 from penncloud.store.table import (
     AddToCell,
     AppendCell,
@@ -462,12 +461,8 @@ class Flags(Workload):
             await self._get(user)
             return
         enabled = user.rng.random() < 0.5
-        try:
-            await self.invoke(
-                user, "enabled", "put", (enabled,), directory.set_enabled(self._node, enabled)
-            )
-        except NoSuchNode:
-            self.history.failed(self.history.operations[-1])
+        asking = directory.set_enabled(self._node, enabled)
+        await self.invoke(user, "enabled", "put", (enabled,), asking)
 
     async def read(self, user: User) -> None:
         await self._get(user)
