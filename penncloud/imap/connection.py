@@ -88,6 +88,10 @@ class Connection(Protocol, BatchedTimeoutMixin):
         """Whether the names of mailboxes are in UTF-8."""
         return self.is_rev2 or "UTF8=ACCEPT" in self.enabled
 
+    @property
+    def has_selected_folder(self) -> bool:
+        return False
+
     def connectionMade(self) -> None:
         self.transport.registerProducer(self._flow, True)
 

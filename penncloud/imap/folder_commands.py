@@ -227,7 +227,9 @@ class FolderCommands:
         command.arguments.end()
         access = (await self._namespaces(name)).owner_of(name)
         await self._connection.say(b"* QUOTAROOT %b %b" % (self._format_name(name), _root(access)))
-        await self._send_quota(access)
+        # Thunderbird asks this of each folder that it selects. It takes an empty list for a syntax error,
+        # as the grammar of RFC 9208 does. If the folder is empty, it then closes the connection.
+        await self._send_quota(access, only_if_limited=self._connection.has_selected_folder)
 
     async def _get_quota(self, command: Command) -> None:
         command.arguments.space()
@@ -237,8 +239,10 @@ class FolderCommands:
             raise Refused("[NONEXISTENT] This quota root does not exist")
         await self._send_quota(await self._context.mail.shared.open(root or self._user, self._user))
 
-    async def _send_quota(self, access: MailboxAccess) -> None:
+    async def _send_quota(self, access: MailboxAccess, *, only_if_limited: bool = False) -> None:
         usage = await self._context.quotas.usage(access.owner)
+        if only_if_limited and not usage.quota:
+            return
         limit = f"STORAGE {_kibibytes(usage.total)} {usage.quota // 1024}" if usage.quota else ""
         await self._connection.say(b"* QUOTA %b (%b)" % (_root(access), limit.encode()))
 

@@ -428,6 +428,10 @@ class ImapSession(Connection):
 
     # -- selected folder ----------------------------------------------------------------------------
 
+    @property
+    def has_selected_folder(self) -> bool:
+        return self._messages is not None
+
     def _unselect(self) -> None:
         self._messages = None
         while self._subscriptions:

@@ -261,6 +261,17 @@ class FolderTests(SessionTestCase):
         self.assertEqual(lines[:2], ['* QUOTAROOT "INBOX" ""', '* QUOTA "" (STORAGE 5 9)'])
         self.assertIn("[OVERQUOTA]", (await client.command("APPEND INBOX {6000}"))[-1])
 
+    async def test_no_empty_list_of_limits_while_a_folder_is_selected(self):
+        client = await self.world.client("")
+        await client.command('LOGIN bob "correct horse"')
+        root, unlimited = '* QUOTAROOT "INBOX" ""', '* QUOTA "" ()'
+        self.assertEqual(await client.command("GETQUOTAROOT INBOX"), [root, unlimited, "OK Done"])
+        await client.command("SELECT INBOX")
+        self.assertEqual(await client.command("GETQUOTAROOT INBOX"), [root, "OK Done"])
+        self.assertEqual(await client.command('GETQUOTA ""'), [unlimited, "OK Done"])
+        await self.world.mail.accounts.set_quota("bob", 10_000)
+        self.assertIn('* QUOTA "" (STORAGE 0 9)', await client.command("GETQUOTAROOT INBOX"))
+
 
 class MessageTests(SessionTestCase):
     async def test_append(self) -> None:
