@@ -34,8 +34,11 @@ class Marionette:
 
 
 @contextmanager
-def launched(program, home, preferences):
-    """Start a program with a new profile. It contacts its makers, so use a network with only loopback."""
+def launched(program, home, preferences, log_modules=""):
+    """Start a program with a new profile. It contacts its makers, so use a network with only loopback.
+
+    Its output goes to the file `log` in `home`.
+    """
     profile = Path(home, "profile")
     profile.mkdir(parents=True)
     lines = (
@@ -45,11 +48,17 @@ def launched(program, home, preferences):
     (profile / "user.js").write_text("".join(lines))
     log = Path(home, "log")
     options = ["--headless", "--marionette", "--remote-allow-system-access", "--profile", profile]
+    environment = {
+        "HOME": str(home),
+        "PATH": "/usr/bin:/bin",
+        "TMPDIR": str(home),  # All instances of Thunderbird use the same temporary names.
+        "MOZ_LOG": log_modules,
+    }
     with (
         log.open("wb") as output,
         subprocess.Popen(
             [program, *options],
-            env={"HOME": str(home), "PATH": "/usr/bin:/bin"},
+            env=environment,
             stdout=output,
             stderr=output,
         ) as process,

@@ -8,10 +8,12 @@ import os
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 from twisted.internet import reactor
 from twisted.trial.unittest import SkipTest, SynchronousTestCase, TestCase
 
+from tests.imap.thunderbird import syntax_errors
 from tests.imap.world import ImapWorld
 from tests.processes.cluster import program_environment
 
@@ -107,7 +109,8 @@ class RealThunderbirdTests(SynchronousTestCase):
         isolated += ["--map-root-user"] if os.geteuid() else []
         if subprocess.run([*isolated, "true"], check=False).returncode:
             raise SkipTest("cannot create a network namespace")
-        day = [sys.executable, "-m", "tests.imap.thunderbird.day", os.path.abspath(self.mktemp())]
+        directory = Path(self.mktemp()).absolute()
+        day = [sys.executable, "-m", "tests.imap.thunderbird.day", directory]
         done = subprocess.run(
             [*isolated, *day],
             capture_output=True,
@@ -116,6 +119,7 @@ class RealThunderbirdTests(SynchronousTestCase):
             check=False,
         )
         self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(syntax_errors(directory / "home"), [])
         result = json.loads(done.stdout)
 
         self.assertLessEqual(

@@ -1,5 +1,6 @@
 """Drives Thunderbird without a screen, through its remote protocol Marionette."""
 
+import re
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -52,5 +53,12 @@ class Thunderbird:
 @contextmanager
 def thunderbird(home, **account):
     """Start Thunderbird with an account. It contacts its makers, so use a network with only loopback."""
-    with launched("thunderbird", home, _preferences(**account)) as marionette:
+    with launched("thunderbird", home, _preferences(**account), "IMAP:3") as marionette:
         yield Thunderbird(marionette)
+
+
+def syntax_errors(home):
+    """Return the responses that Thunderbird could not parse. It reports them only in its log."""
+    log = Path(home, "log").read_text(errors="replace")
+    assert "* OK [CAPABILITY" in log, "Thunderbird has not logged the responses"
+    return sorted(set(re.findall("Syntax Error.*", log)))

@@ -3,7 +3,6 @@
 /* exported logIn, listFolders, createFolder, readFolder, write, moveAll, answerAs, rightsIn */
 
 const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
-const ASK_AGAIN_MS = 30_000;
 const account = MailServices.accounts.defaultAccount;
 const root = account.incomingServer.rootFolder;
 
@@ -23,6 +22,10 @@ function request(start) {
 
 async function until(condition) {
   while (!condition()) {
+    const dialog = [...Services.wm.getEnumerator(null)].find((each) => each.args?.text);
+    if (dialog) {
+      throw new Error(`Thunderbird shows: ${dialog.args.text}`);
+    }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
@@ -47,15 +50,9 @@ async function createFolder(name) {
   await until(() => findFolder(name));
 }
 
-/** On a busy machine, a request can stay without an answer, so the user asks again. A connection that hangs stays in use. */
 async function update(name) {
   const folder = findFolder(name);
-  let timer;
-  await request((listener) => {
-    const ask = () => MailServices.imap.selectFolder(folder, listener, null);
-    timer = setInterval(ask, ASK_AGAIN_MS);
-    ask();
-  }).finally(() => clearInterval(timer));
+  await request((listener) => MailServices.imap.selectFolder(folder, listener, null));
   return folder;
 }
 
@@ -122,6 +119,12 @@ async function rightsIn(name) {
   return rights;
 }
 
+/** Whether Thunderbird has the draft from the server. Its count of messages also includes its own placeholders. */
+function hasDraft(subject) {
+  const drafts = [...findFolder("Drafts").messages];
+  return drafts.some((each) => each.mime2DecodedSubject === subject && !each.getUint32Property("pseudoHdr"));
+}
+
 /** Writes a message in a window, saves it as a draft, and sends it if `isSent`. */
 async function write(to, subject, body, isSent) {
   const parameters = create("messengercompose/composeparams", Ci.nsIMsgComposeParams);
@@ -130,19 +133,19 @@ async function write(to, subject, body, isSent) {
   parameters.identity = account.defaultIdentity;
   parameters.format = Ci.nsIMsgCompFormat.PlainText;
   const composer = await openComposer(parameters);
-  const drafts = findFolder("Drafts");
-  const count = drafts.getTotalMessages(false);
   const saved = new Promise((resolve) => composer.addEventListener("aftersave", resolve));
   composer.SaveAsDraft();
   await saved;
+  // The event comes before the upload. An update that overtakes the upload misses the draft.
+  await until(() => !composer.gWindowLocked);
   await update("Drafts");
-  await until(() => !composer.gWindowLocked && drafts.getTotalMessages(false) > count);
+  await until(() => hasDraft(subject));
   if (isSent) {
     composer.SendMessage();
   } else {
     composer.close();
   }
-  await until(() => !findComposer() && (!isSent || drafts.getTotalMessages(false) === count));
+  await until(() => !findComposer() && (!isSent || !hasDraft(subject)));
 }
 
 async function moveAll(name, target) {
