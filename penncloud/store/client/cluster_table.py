@@ -35,8 +35,8 @@ from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.single_gets import get_singly
 from penncloud.store.client.watches import Watches
+from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.placement.tablets import TabletMap
-from penncloud.store.server.local import LocalStorage
 from penncloud.store.table import (
     BLOB_ROWS,
     PAGE_CELLS,
@@ -332,7 +332,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         self, address: str, target: bytes | int, request: Any, request_id: RequestId | None
     ) -> Reply | Deferred[Reply]:
         neighbours = self._environment.local_servers
-        if neighbours is not None and (local := neighbours.find(address, LocalStorage)):
+        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):
             return local.read(request) if request_id is None else local.mutate(request, request_id)
         parts = encode_parts(request)
         if request_id is not None:

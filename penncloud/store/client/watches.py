@@ -22,7 +22,7 @@ from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection
 from penncloud.store.client.locator import TabletLocator
-from penncloud.store.server.local import LocalStorage, LocalWatcher
+from penncloud.store.neighbour import StorageNeighbour, WatchConnection
 from penncloud.store.table import Unavailable
 from penncloud.store.wire.messages import Changed, Ok, Unwatch, Watch
 
@@ -79,7 +79,7 @@ class Watches:
         self._reactor = environment.reactor
         self._locator = locator
         self._rows: dict[bytes, _WatchedRow] = {}
-        self._connections: dict[str, ServerConnection | LocalWatcher] = {}
+        self._connections: dict[str, WatchConnection] = {}
         self._renewal = LoopingCall(self._renew)
         self._renewal.clock = self._reactor
         self._following = LoopingCall(self._follow_map)
@@ -198,14 +198,14 @@ class Watches:
             raise Unavailable(f"{address} does not accept the watch: {reply}")
         return reply.version
 
-    def _connection(self, address: str) -> ServerConnection | LocalWatcher:
+    def _connection(self, address: str) -> WatchConnection:
         known = self._connections.get(address)
         if known is not None and known.is_connected:
             return known
         neighbours = self._environment.local_servers
         on_lost = partial(self._connection_lost, address)
-        if neighbours is not None and (local := neighbours.find(address, LocalStorage)):
-            self._connections[address] = LocalWatcher(local, self._changed, on_lost)
+        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):
+            self._connections[address] = local.watcher(self._changed, on_lost)
             if known is not None:
                 known.close()
         elif not isinstance(known, ServerConnection):

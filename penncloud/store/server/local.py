@@ -15,6 +15,7 @@ from msgspec.structs import astuple
 from twisted.internet.defer import Deferred
 
 from penncloud.platform import tracing
+from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.server.errors import error_reply
 from penncloud.store.server.protocol import log_slow
 from penncloud.store.server.reads import RETRY_MS, ReadResult
@@ -42,7 +43,7 @@ MAX_UNANSWERED: Final = 4096
 _WIRE_TYPES: Final = frozenset((bytes, int, type(None)))
 
 
-class LocalStorage:
+class LocalStorage(StorageNeighbour):
     """Executes requests like `KeyValueProtocol`. Slower ones than `slow_s` are logged."""
 
     def __init__(self, clock: Any, router: RequestRouter, slow_s: float) -> None:
@@ -93,6 +94,11 @@ class LocalStorage:
         except Exception as error:  # noqa: BLE001
             respond(error_reply(error, type(mutation).__name__))
         return reply
+
+    def watcher(
+        self, on_change: Callable[[Changed], None], on_lost: Callable[[], None]
+    ) -> LocalWatcher:
+        return LocalWatcher(self, on_change, on_lost)
 
     def call_soon(self, function: Callable[[Any], None], argument: object) -> None:
         self._due.append((function, argument))

@@ -1,0 +1,49 @@
+"""What a storage server offers to the clients in its own process. `server.local` implements it.
+
+Clients know only this interface, so that they do not import the code of storage servers.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import Protocol
+
+from twisted.internet.defer import Deferred
+
+from penncloud.store.wire.messages import (
+    Changed,
+    Mutation,
+    Read,
+    Reply,
+    RequestId,
+    Unwatch,
+    Watch,
+)
+
+
+class WatchConnection(Protocol):
+    """Carries the watches of one client to one server."""
+
+    @property
+    def is_connected(self) -> bool: ...
+
+    def send(self, request: Watch | Unwatch) -> Deferred[Reply]: ...
+
+    def close(self) -> None: ...
+
+
+class StorageNeighbour(ABC):
+    """Answers the requests of the key-value protocol without a connection."""
+
+    @abstractmethod
+    def read(self, request: Read) -> Reply | Deferred[Reply]: ...
+
+    @abstractmethod
+    def mutate(self, mutation: Mutation, request_id: RequestId) -> Reply | Deferred[Reply]: ...
+
+    @abstractmethod
+    def watcher(
+        self, on_change: Callable[[Changed], None], on_lost: Callable[[], None]
+    ) -> WatchConnection:
+        """Return the connection for the watches of a new client."""
