@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import getpass
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 
 from penncloud.cli._cluster import get_cluster, get_records_key, with_table
-from penncloud.cli._command import DONE
+from penncloud.cli._command import DONE, actor
 from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
@@ -42,11 +41,6 @@ def with_cloud(
             return await command(cloud)
 
     return with_table(arguments, run)
-
-
-def actor() -> str:
-    """Return the name of the system's user for the audit log."""
-    return f"{getpass.getuser()} (command line)"
 
 
 def change_cloud(

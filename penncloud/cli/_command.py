@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import getpass
 import re
 import sys
 from collections.abc import Awaitable, Callable, Sequence
@@ -78,6 +79,17 @@ def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str
         for row in cells
     )
     return "\n".join(lines)
+
+
+def print_line(line: str) -> None:
+    # The cluster keeps running if the reader of a pipe exits.
+    with contextlib.suppress(BrokenPipeError):
+        print(line, flush=True)
+
+
+def actor() -> str:
+    """Return the name of the system's user for the audit log."""
+    return f"{getpass.getuser()} (command line)"
 
 
 def read_input(path: str, max_bytes: int | None = None) -> bytes:

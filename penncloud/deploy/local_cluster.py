@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -50,7 +49,6 @@ from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKe
 from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.machine_removal import require_member
 from penncloud.deploy.processes import end_orphans
 from penncloud.deploy.topology import (
     NEW_CLUSTER,
@@ -71,8 +69,7 @@ from penncloud.platform.config import (
     section,
 )
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.networks import LOOPBACK
 from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
@@ -101,28 +98,6 @@ _CLOSING: Final = re.compile(r"\] (\(\w+ Port \S+ Closed\)|Stopping factory )")
 
 class NotReady(PennCloudError):
     """The cluster was started but does not serve. The text includes the ends of the logs."""
-
-
-def lock_directory(layout: Layout) -> DirectoryLock:
-    """Create and lock the data directory. Raises ConfigurationError if a cluster is running in it."""
-    require_member(layout)
-    layout.create()
-    _end_interrupted_restore(layout)
-    try:
-        return DirectoryLock(str(layout.root))
-    except DirectoryLocked as error:
-        raise ConfigurationError(
-            f"the cluster in {layout.root} is already running (agent pid {layout.agent_pid()});"
-            f" stop it with `penncloud down --data {layout.root}`"
-        ) from error
-
-
-def _end_interrupted_restore(layout: Layout) -> None:
-    """Once somebody starts the cloud, a restore must no longer replace its data without `--replace`."""
-    if layout.restoring.exists():
-        with suppress(DirectoryLocked):
-            DirectoryLock(str(layout.restoring)).release()
-            shutil.rmtree(layout.restoring)
 
 
 class Launcher(Protocol):

@@ -21,8 +21,9 @@ from twisted.logger import Logger
 from twisted.python import usage
 
 from penncloud.deploy import cluster_file
+from penncloud.deploy.directory_lock import lock_directory
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import LocalCluster, lock_directory
+from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.deploy.topology import Options as ClusterOptions
 from penncloud.deploy.topology import Server
 from penncloud.platform.allocator import return_memory_when_idle

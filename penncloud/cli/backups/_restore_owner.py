@@ -7,9 +7,9 @@ import re
 import time
 from functools import partial
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import get_user_name
-from penncloud.cli._command import DONE, FAILED
+from penncloud.cli._command import DONE, FAILED, actor
 from penncloud.cli._progress import Progress
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.storage.one_owner import (

@@ -13,10 +13,11 @@ from typing import Any, Final
 import msgspec
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli._cloud import actor, change_cloud, with_cloud
+from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
 from penncloud.cli._command import (
     DONE,
+    actor,
     add_command,
     add_group,
     add_json_option,

@@ -6,9 +6,16 @@ import argparse
 from collections.abc import Awaitable, Callable
 from typing import Any, get_args
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
+from penncloud.cli._command import (
+    DONE,
+    actor,
+    add_command,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.services.calendars.administration import CalendarAdministration
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, ShareRight

@@ -8,9 +8,16 @@ from typing import Any
 
 import msgspec
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json, read_input
+from penncloud.cli._command import (
+    DONE,
+    actor,
+    add_command,
+    add_json_option,
+    format_json,
+    read_input,
+)
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account

@@ -6,9 +6,9 @@ import argparse
 import sys
 from typing import Any
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import (
+    actor,
     add_command,
     add_group,
     add_json_option,

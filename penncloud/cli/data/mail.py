@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from attrs import astuple, frozen
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
@@ -18,6 +18,7 @@ from penncloud.cli._cluster import (
 from penncloud.cli._command import (
     DONE,
     FAILED,
+    actor,
     add_command,
     add_group,
     add_json_option,

@@ -6,11 +6,12 @@ import argparse
 import sys
 from typing import Any
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import (
     DONE,
     FAILED,
+    actor,
     add_command,
     add_group,
     add_json_option,

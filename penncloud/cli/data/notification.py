@@ -8,10 +8,11 @@ from typing import Any, get_args
 import msgspec
 from msgspec import UNSET
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import (
     DONE,
+    actor,
     add_command,
     add_group,
     add_json_option,

@@ -8,11 +8,12 @@ from typing import Any
 
 import msgspec
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import (
     DONE,
     FAILED,
+    actor,
     add_command,
     add_json_option,
     format_json,

@@ -13,11 +13,11 @@ from OpenSSL import crypto
 from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
 from twisted.internet.protocol import Protocol
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_records_key, with_table
 from penncloud.cli._command import (
     DONE,
     FAILED,
+    actor,
     add_command,
     add_json_option,
     format_json,

@@ -5,10 +5,11 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import (
     DONE,
+    actor,
     add_command,
     add_group,
     add_json_option,

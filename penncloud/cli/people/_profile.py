@@ -8,8 +8,15 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from penncloud.cli._cloud import actor, with_cloud
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json, read_input
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._command import (
+    DONE,
+    actor,
+    add_command,
+    add_json_option,
+    format_json,
+    read_input,
+)
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import ProfileChange

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
-from penncloud.cli._cloud import actor, change_cloud, with_cloud
+from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_user_name,
@@ -13,6 +13,7 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import (
     DONE,
+    actor,
     add_command,
     add_group,
     add_json_option,

@@ -11,9 +11,9 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from penncloud.cli._cloud import actor, change_cloud, with_cloud
+from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_json
+from penncloud.cli._command import DONE, actor, add_command, add_group, add_json_option, format_json
 from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.cli.people._joining import add_import_command
 from penncloud.cli.people._leaving import add_user_commands

@@ -13,7 +13,7 @@ from typing import Final, TypeGuard
 
 from twisted.internet.task import deferLater
 
-from penncloud.cli._cloud import actor
+from penncloud.cli._command import actor
 from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.cloud_configuration import CloudConfiguration

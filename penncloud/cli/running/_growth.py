@@ -11,7 +11,7 @@ from typing import Any, Final
 from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 
-from penncloud.cli.running._running import print_line
+from penncloud.cli._command import print_line
 from penncloud.deploy.configuration import current_value, read_cluster
 from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_loopback, is_public

@@ -25,15 +25,14 @@ from penncloud.cli._cluster import (
     with_cloud_access,
     with_coordinators,
 )
-from penncloud.cli._command import DONE, add_command
+from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
-from penncloud.cli.running._running import print_line
 from penncloud.deploy import machine_removal as removal
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
+from penncloud.deploy.directory_lock import lock_directory
 from penncloud.deploy.hand_over import hand_over
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import lock_directory
 from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.deploy.topology import Topology
 from penncloud.platform.environment import Environment

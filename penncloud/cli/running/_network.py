@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.cli.running._running import print_line
+from penncloud.cli._command import print_line
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.network_check import check_network
 from penncloud.platform.environment import Environment

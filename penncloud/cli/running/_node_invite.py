@@ -7,9 +7,15 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, with_directory
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
+from penncloud.cli._command import (
+    DONE,
+    actor,
+    add_command,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.deploy.topology import HOW_TO_OPEN
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError

@@ -13,7 +13,7 @@ from typing import Any, Final
 from twisted.internet.defer import Deferred
 from twisted.logger import globalLogBeginner
 
-from penncloud.cli._command import DONE, FAILED
+from penncloud.cli._command import DONE, FAILED, print_line
 from penncloud.deploy.child import rotated_log
 from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
@@ -45,12 +45,6 @@ def _create_launcher(environment: Environment, layout: Layout, is_single: bool) 
     from penncloud.taps.single import InProcessLauncher
 
     return InProcessLauncher(environment, layout)
-
-
-def print_line(line: str) -> None:
-    # The cluster keeps running if the reader of a pipe exits.
-    with contextlib.suppress(BrokenPipeError):
-        print(line, flush=True)
 
 
 def stop_on_signals(reactor: Any, kill: Callable[[], None]) -> Deferred[None]:

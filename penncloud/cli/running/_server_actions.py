@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import get_cluster
+from penncloud.cli._command import actor
 from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError

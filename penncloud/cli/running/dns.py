@@ -10,11 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, with_cloud_access
 from penncloud.cli._command import (
     DONE,
     FAILED,
+    actor,
     add_command,
     add_group,
     add_json_option,

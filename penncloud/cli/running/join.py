@@ -14,7 +14,7 @@ from typing import Any, Final
 from twisted.internet.task import deferLater
 
 from penncloud.cli._cluster import add_data_option
-from penncloud.cli._command import DONE, add_command
+from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import install
 from penncloud.cli.running._growth import show_growth
@@ -23,12 +23,12 @@ from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,
     detach_from_terminal,
-    print_line,
     stop_on_signals,
 )
 from penncloud.deploy.admission import Token, parse_token
 from penncloud.deploy.cloud_access import open_cloud
 from penncloud.deploy.configuration import public_url
+from penncloud.deploy.directory_lock import lock_directory
 from penncloud.deploy.joining import (
     Joining,
     check_directory,
@@ -36,7 +36,7 @@ from penncloud.deploy.joining import (
     forget_stopped_machine,
 )
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import LocalCluster, NotReady, has_login_page, lock_directory
+from penncloud.deploy.local_cluster import LocalCluster, NotReady, has_login_page
 from penncloud.deploy.topology import Options, Topology
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import DONE, FAILED, add_command, add_json_option, format_json
+from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_option, format_json
 from penncloud.cli.running import _configuration
 from penncloud.platform.sizes import parse_quota, size_text
 from penncloud.services.cloud import Cloud

@@ -19,9 +19,8 @@ from functools import partial
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import with_table
-from penncloud.cli._command import DONE, FAILED, add_command
+from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import _setup_dns
 from penncloud.cli.running._network import show_network

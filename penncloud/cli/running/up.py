@@ -12,19 +12,18 @@ from collections.abc import Sequence
 from typing import Any
 
 from penncloud.cli._cluster import add_data_option
-from penncloud.cli._command import DONE, add_command
+from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,
     detach_from_terminal,
     log_path,
-    print_line,
     stop_on_signals,
 )
 from penncloud.deploy.configuration import Setting, current_value, is_single, parse_setting
+from penncloud.deploy.directory_lock import lock_directory
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import lock_directory
 from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.deploy.topology import (
     DEFAULT_BASE_PORT,

@@ -13,9 +13,8 @@ from typing import Any, cast
 
 from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
 
-from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import get_cluster, with_directory
-from penncloud.cli._command import DONE, add_command
+from penncloud.cli._command import DONE, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.layout import Layout
