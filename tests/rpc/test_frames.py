@@ -38,13 +38,19 @@ class FrameTests(SynchronousTestCase):
                 received.append(decode_envelope(payload))
         self.assertEqual(received, sent)
 
-    @given(st.binary(max_size=200))
-    def test_invalid_payload(self, payload: bytes) -> None:
-        """Invalid payloads raise BadFrame."""
-        try:
-            decode_envelope(payload)
-        except BadFrame:
-            return
+    @given(st.binary(max_size=200), st.integers(0, 20), st.binary(max_size=2))
+    def test_invalid_payload(self, noise: bytes, at: int, damage: bytes) -> None:
+        """A payload raises BadFrame, or is exactly one envelope with the values that it contains."""
+        valid = encode_frame(Failed(1, "CODE", "text"))[4:]
+        for payload in (noise, valid[:at] + damage + valid[at + len(damage) :]):
+            try:
+                envelope = decode_envelope(payload)
+            except BadFrame:
+                continue
+            values = msgspec.msgpack.decode(encode_frame(envelope)[4:])
+            self.assertEqual(values, msgspec.msgpack.decode(payload)[: len(values)])
+            self.assertRaises(BadFrame, decode_envelope, payload[:-1])
+            self.assertRaises(BadFrame, decode_envelope, payload + b"\0")
 
     def test_first_byte(self) -> None:
         """Every frame starts with a zero byte, which `store.shared_port` relies on."""

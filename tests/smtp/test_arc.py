@@ -1,8 +1,8 @@
 """ARC seals of forwarded mail, judged by dkimpy."""
 
 import base64
-import contextlib
 import hashlib
+import re
 
 import dkim
 from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
@@ -132,12 +132,36 @@ class SealTests(ForwardingCase):
         self.assertRegex(await self.forwarded(sealed(letter())), b"^Delivered-To")
 
 
+def signed_words(message):
+    """Return a sealed letter without what nobody signs: spaces, case, and the value of the last seal."""
+    message = re.sub(rb"(?s)\tb=.*?(?=ARC-Message-Signature)", b"", message, count=1)
+    return b"".join(message.lower().split())
+
+
 class ChainTests(SynchronousTestCase):
-    @settings(derandomize=True, deadline=None, database=None, max_examples=100)
-    @given(st.integers(0, 1200), st.integers(0, 20), st.binary(max_size=5))
-    def test_damage_causes_no_other_error(self, at, removed, added):
-        message = sealed(letter(), 2)
-        header, body = parts(message[:at] + added + message[at + removed :])
+    message = sealed(letter(), 2)
+    line_starts = tuple(each.start() for each in re.finditer(rb"(?m)^", message))
+
+    def is_valid(self, message):
+        header, body = parts(message)
         chain = arc.Chain.of(header)
-        with contextlib.suppress(SignatureError):
+        try:
             chain.verify(header, body, {x.dns_name: LIST.dns_record for x in chain.signatures()}, 1)
+        except SignatureError:
+            return False
+        return True
+
+    @settings(derandomize=True, deadline=None, database=None, max_examples=100)
+    @given(
+        st.sampled_from(line_starts), st.integers(0, 80), st.integers(0, 20), st.binary(max_size=5)
+    )
+    def test_only_damage_that_changes_no_word_leaves_a_chain_valid(
+        self, line, column, removed, added
+    ):
+        at = line + column
+        self.assertTrue(self.is_valid(self.message))
+        # Most random bytes already fail in the parser. A digit also reaches the signatures.
+        for new, old_bytes in ((added, removed), (b"0", 1)):
+            damaged = self.message[:at] + new + self.message[at + old_bytes :]
+            if self.is_valid(damaged):
+                self.assertEqual(signed_words(damaged), signed_words(self.message))

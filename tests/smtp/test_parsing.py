@@ -11,7 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.addresses import is_public
 from penncloud.services.formats.addresses import Address
-from penncloud.smtp.commands import Refusal, parse_mail, parse_rcpt
+from penncloud.smtp.commands import Refusal, parse_mail, parse_rcpt, qualified
 from penncloud.smtp.data import DataDecoder, DataEncoder
 from penncloud.smtp.inbound_delivery import HeaderFilter
 
@@ -151,15 +151,24 @@ class CommandTests(SynchronousTestCase):
     def test_postmaster_needs_no_domain(self) -> None:
         self.assertEqual(parse_rcpt(b"TO:<PostMaster>"), Address("PostMaster", ""))
 
-    @given(st.binary(max_size=80))
+    @given(st.binary(max_size=80), st.text('ab@."\\ (),:<>é', max_size=8))
     @settings(max_examples=300, deadline=None)
-    def test_arbitrary_arguments_raise_refusals_only(self, argument: bytes) -> None:
-        for prefix in (b"", b"FROM:<", b"TO:<"):
-            for parse in (parse_mail, parse_rcpt):
+    def test_any_argument_is_refused_or_has_an_address_that_can_be_relayed(
+        self, noise: bytes, local: str
+    ) -> None:
+        def sender(argument: bytes) -> Address | None:
+            return parse_mail(argument).sender
+
+        for parse, start in ((sender, b"FROM:<"), (parse_rcpt, b"TO:<")):
+            for argument in (noise, start + noise, start + f"{local}@x.org>".encode()):
                 try:
-                    parse(prefix + argument)
-                except Refusal:
+                    address = parse(argument)
+                except Refusal as refusal:
+                    self.assertRegex(str(refusal), r"\A5\d\d 5\.\d\.\d [^\r\n]+\Z")
                     continue
+                if address is not None:
+                    address = qualified(address, "x.org")
+                    self.assertEqual(parse(start + f"{address}>".encode()), address)
 
 
 class AddressTests(SynchronousTestCase):

@@ -1,9 +1,11 @@
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Coroutine
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
+from attrs import astuple
 from hypothesis import given
 from hypothesis import strategies as st
 from twisted.internet.defer import Deferred
@@ -174,9 +176,15 @@ class FormatTests(SynchronousTestCase):
         self.assertEqual(Cursor.parse(str(cursor)), cursor)
         self.assertEqual(decode_name(base64url.encode(row)), row)
 
-    @given(st.text(max_size=60))
-    def test_invalid_cursor_raises_only_bad_address(self, text: str) -> None:
-        try:
-            Cursor.parse(text)
-        except BadAddress:
-            return
+    @given(st.text(max_size=60), st.integers(0, 3))
+    def test_damaged_cursor_is_refused_or_keeps_its_other_parts(self, text: str, at: int) -> None:
+        with contextlib.suppress(BadAddress):
+            self.assertEqual(Cursor.parse(str(Cursor.parse(text))), Cursor.parse(text))
+        cursor = Cursor(7, b"row", b"col")
+        parts = str(cursor).split(".")
+        parts[at : at + 1] = [text]
+        with contextlib.suppress(BadAddress):
+            found = Cursor.parse(".".join(parts))
+            changed = [n for n, each in enumerate(astuple(found)) if each != astuple(cursor)[n]]
+            self.assertIn(changed, ([], [at]))
+            self.assertEqual(len(parts), 3)

@@ -1,14 +1,12 @@
 """Tables of contacts and people are read correctly, or a note names the line."""
 
-import contextlib
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.contacts.fields import Labelled
 from penncloud.services.formats.import_notes import MAX_NOTES, ImportNotes
-from penncloud.services.joining.people_lists import BadList, read_people
+from penncloud.services.joining.people_lists import read_people
 from tests.services.contacts.test_contact_files import read
 
 CODE_PAGES = {
@@ -87,11 +85,14 @@ class BothReadersTests(SynchronousTestCase):
 
     @settings(derandomize=True, database=None, deadline=None, max_examples=100)
     @given(st.lists(st.sampled_from([*',,;"\n =/-1@\x81é', "Dec", "31", "a@x.org", "bot"])))
-    def test_any_rows_are_read(self, parts):
-        data = ("sep=,\nName,Birthday,Email,Status\n" + "".join(parts)).encode("latin-1")
-        read(data)
-        with contextlib.suppress(BadList):
-            people(data)
+    def test_any_later_rows_leave_a_sound_row_as_it_is(self, parts):
+        text = "sep=,\nName,Birthday,Email,Status\nAda,1985-12-10,ada@x.org,\n" + "".join(parts)
+        contact, person = (reader(text.encode("latin-1"))[0][0] for reader in (read, people))
+        self.assertEqual(
+            (contact.full_name, contact.birthday, contact.emails),
+            ("Ada", "1985-12-10", (Labelled("ada@x.org"),)),
+        )
+        self.assertEqual((person.line, person.full_name, person.address), (3, "Ada", "ada@x.org"))
 
 
 class ContactTests(SynchronousTestCase):

@@ -12,6 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.formats.addresses import (
     Address,
     BadAddress,
+    NamedAddress,
     parse_address,
     parse_address_list,
 )
@@ -101,11 +102,18 @@ class AddressTests(SynchronousTestCase):
         """Thousands of open parentheses, which crash the standard library's parser, become a name."""
         self.assertEqual(len(parse_address_list("(" * 100_000 + "a@b")), 1)
 
-    @given(st.text(max_size=200))
-    @settings(max_examples=150, deadline=None)
+    @given(st.text(max_size=200) | st.text('<>()",;:@\\. \nab', max_size=30))
+    @settings(max_examples=300, deadline=None)
     def test_list_takes_anything(self, text: str) -> None:
-        """No text makes the list parser fail."""
-        parse_address_list(text)
+        """No text changes the entry before it, or gives an empty entry or a name of several lines."""
+        entries = parse_address_list(text)
+        self.assertEqual(
+            parse_address_list(f"Kim <kim@x.org>, {text}"),
+            [NamedAddress("Kim", "kim@x.org"), *entries],
+        )
+        for each in entries:
+            self.assertTrue(each.name or each.address)
+            self.assertNotRegex(each.name, r"[\r\n]")
 
 
 class HeaderTests(SynchronousTestCase):
@@ -197,11 +205,18 @@ class HeaderTests(SynchronousTestCase):
     @given(st.binary(max_size=300))
     @settings(max_examples=150, deadline=None)
     def test_any_bytes(self, data: bytes) -> None:
-        """No bytes make the header or MIME reader fail."""
-        headers.parse_headers(data)
-        headers.decode_text(data)
-        headers.parse_parameters(data)
-        summarize(b"Content-Type: multipart/mixed; boundary=a\r\n\r\n--a\r\n" + data, len(data))
+        """No bytes change what precedes them, or put control characters into a text for users."""
+        self.assertIn(headers.parse_headers(data)[1], range(len(data) + 1))
+        found, _ = headers.parse_headers(b"Subject: hi\r\nX:" + data)
+        self.assertEqual(found.text("subject"), "hi")
+        kind, parameters = headers.parse_parameters(b'Text/Plain; a="b";' + data)
+        self.assertEqual((kind, parameters["a"]), ("text/plain", "b"))
+        for text in (headers.decode_text(data), headers.parse_parameters(data)[0]):
+            self.assertNotRegex(text, r"[\x00-\x1f\x7f-\x9f]|^ | $")
+        head = b"Subject: hi\r\nContent-Type: multipart/mixed; boundary=a\r\n\r\n--a\r\n"
+        summary = summarize(head + data, len(head + data))
+        self.assertEqual(summary.subject, "hi")
+        self.assertNotRegex(summary.snippet, r"[\r\n]")
 
 
 MIXED = (
@@ -568,5 +583,9 @@ class InvitationTests(SynchronousTestCase):
     @given(st.text(alphabet='BEGIN:VT;="\\\r\n 0129Z', max_size=80))
     @settings(max_examples=200, deadline=None)
     def test_any_text(self, source: str) -> None:
-        parse_invitation(source)
-        parse_invitation(self.event("DTSTART:20270108T130000Z", source))
+        """Text is no event, and does not change the properties before it."""
+        self.assertIsNone(parse_invitation(source))
+        lines = ("DTSTART:20270108T130000Z", "SUMMARY:Planning", "X-NOTE:", source)
+        found = parse_invitation(self.event(*lines, "SUMMARY:later"))
+        assert found is not None
+        self.assertEqual((found.start.unix_s, found.title), (1799413200.0, "Planning"))
