@@ -88,7 +88,8 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     """Return a parser, which sets `run` to a function that takes the arguments and returns the exit code.
 
     If `command` is the name of a module, only this module is imported, because all of them take long.
-    Only `completion` needs all, without the names of earlier releases.
+    Only `completion` needs all, without the names of earlier releases. `--version` has to import all, too:
+    `penncloud upgrade` of each release runs it to check a new installation.
     """
     top = ArgumentParser(
         prog="penncloud",
