@@ -21,7 +21,6 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -32,7 +31,7 @@ from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import find_orphans
 from tests import IS_TEST_RUN
-from tests.processes import forked_commands
+from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
 from tests.waiting import PATIENCE_S
 
@@ -43,6 +42,7 @@ WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
 # Commands that may keep running as the agent. With --detach, they leave that to a child.
 _STARTING = ("agent", "join", "setup", "up")
+_MAIN = "from penncloud.cli import main; main()"
 
 
 def program_environment(code: Path = ROOT) -> dict[str, str]:
@@ -62,6 +62,8 @@ class RunningCluster:
         self.layout = Layout.at(directory)
         self._options = list(options)
         self._ports: list[str] = []
+        # The files of the namespaces in which commands run, by their kind.
+        self.namespaces: dict[str, str] = {}
 
     def start(self, stdin: bytes = b"") -> None:
         """Start the cluster and wait until it is ready."""
@@ -177,23 +179,33 @@ class RunningCluster:
         stdin: bytes = b"",
         expect: int | None = 0,
         timeout_s: float = 180,
+        *,
         prefix: Sequence[str] = (),
+        before: str = "",
     ) -> subprocess.CompletedProcess[bytes]:
-        """Run a `penncloud` command. `prefix` is a command that runs the rest of its arguments."""
-        done = None
+        """Run a `penncloud` command. `prefix` is a command that runs the rest of its arguments.
+
+        With a prefix, the command runs in a new interpreter. Most others are forked. `before` is Python
+        code that the process executes first.
+        """
         # Benchmarks measure the memory of the agent, which a fork would change.
-        is_detached = IS_TEST_RUN and arguments[0] in ("join", "up") and "--detach" in arguments
-        if not prefix and (is_detached or arguments[0] not in _STARTING):
-            done = forked_commands.run(arguments, stdin, program_environment(), timeout_s)
-        if done is None:
-            done = subprocess.run(
-                [*prefix, sys.executable, "-m", "penncloud.cli", *arguments],
-                input=stdin,
-                capture_output=True,
-                timeout=timeout_s,
-                env=program_environment(),
-                check=False,
-            )
+        is_forked = IS_TEST_RUN or arguments[0] not in _STARTING
+        program = ["-c", f"{before}\n{_MAIN}"] if before else ["-m", "penncloud.cli"]
+        with start_python(
+            [*program, *arguments],
+            is_forked=is_forked,
+            prefix=prefix,
+            namespaces=self.namespaces,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=program_environment(),
+        ) as process:
+            try:
+                streams = process.communicate(stdin, timeout_s)
+            finally:
+                process.kill()
+        done = subprocess.CompletedProcess(arguments, process.returncode, *streams)
         if expect is not None and done.returncode != expect:
             output = (done.stdout + done.stderr).decode("utf-8", "replace")
             raise CommandFailed(f"penncloud {' '.join(arguments)}: {done.returncode}\n{output}")

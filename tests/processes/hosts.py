@@ -73,9 +73,10 @@ class Host:
             raise NamespacesUnavailable(f"{name}: {error.decode().strip()}")
 
     @property
-    def prefix(self) -> list[str]:
-        """The prefix for commands that run on this host."""
-        return ["nsenter", f"--target={self._keeper.pid}", "--mount", "--net"]
+    def namespaces(self) -> dict[str, str]:
+        """The files of the namespaces of this host, by their kind."""
+        directory = f"/proc/{self._keeper.pid}/ns"
+        return {"net": f"{directory}/net", "mount": f"{directory}/mnt"}
 
     def write(self, path: str, data: bytes) -> None:
         """Write a file on this host with mode 600."""
@@ -86,7 +87,9 @@ class Host:
 
     def start(self, role: str, options: Sequence[str]) -> None:
         """Start a server."""
-        self._processes[role] = start_role(role, options, self.directory, prefix=self.prefix)
+        self._processes[role] = start_role(
+            role, options, self.directory, namespaces=self.namespaces
+        )
 
     def errors(self) -> list[str]:
         """Return the logs of servers that have ended unexpectedly."""

@@ -35,25 +35,28 @@ class Machine(RunningCluster):
     def __init__(self, directory, host, prefix):
         super().__init__(directory)
         self.host, self.prefix = host, prefix
+        if prefix:
+            self.namespaces = {"net": f"/run/netns/{prefix[-1]}"}
         first = free_base_port()
         self.port, self.smtp_port = first, first + SMTP_OFFSET
         self.options = [f"--host={host}", *port_options(first)]
 
-    def run(self, *arguments, stdin="", expect=0, prefix=()):
+    def run(self, *arguments, stdin="", expect=0, prefix=(), before=""):
         """Return the output and the errors of a command."""
         done = self.command(
             [*arguments, f"--data={self.layout.root}"],
             stdin.encode(),
             expect,
             timeout_s=2 * PATIENCE_S,
-            prefix=[*self.prefix, *prefix],
+            prefix=prefix,
+            before=before,
         )
         return (done.stdout + done.stderr).decode()
 
     def penncloud(self, *arguments, stdin=b"", expect=0):
         timeout = f"--timeout={PATIENCE_S // 3}"
         arguments = [*arguments, f"--data={self.layout.root}", timeout]
-        return self.command(arguments, stdin, expect, prefix=self.prefix)
+        return self.command(arguments, stdin, expect)
 
     def invite(self):
         return re.search(r"penncloud join (\S+)", self.run("node", "invite"))[1]

@@ -5,20 +5,20 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
-from twisted.internet.error import ProcessDone
-from twisted.internet.protocol import ProcessProtocol
+from twisted.internet.process import ProcessReader
 from twisted.python.failure import Failure
 
 from penncloud.deploy.configuration import to_toml
 from tests.processes.cluster import ROOT, program_environment
+from tests.processes.forked_python import start_python
 from tests.waiting import PATIENCE_S
 
 ROLES: Final = ("coordinator", "storage", "http", "smtp", "lb")
@@ -29,18 +29,20 @@ def start_role(
     role: str,
     options: Sequence[str],
     directory: Path,
-    prefix: Sequence[str] = (),
+    *,
+    namespaces: Mapping[str, str] = {},
     code: Path = ROOT,
+    is_forked: bool = True,
 ) -> subprocess.Popen[bytes]:
     """Start a server in `directory`. Its log is written to ROLE.out there, and stderr is a pipe.
 
-    `prefix` is a command that runs the rest of its arguments, such as nsenter. `code` is a directory with
-    PennCloud's code.
+    `code` is a directory with PennCloud's code. Only that of this checkout can be forked.
     """
-    twistd = [sys.executable, "-c", _TWISTD, "-n", "--pidfile="]
     with (directory / f"{role}.out").open("ab") as log:
-        return subprocess.Popen(
-            [*prefix, *twistd, f"penncloud-{role}", *options],
+        return start_python(
+            ["-c", _TWISTD, "-n", "--pidfile=", f"penncloud-{role}", *options],
+            is_forked=is_forked and code == ROOT,
+            namespaces=namespaces,
             cwd=directory,
             stdin=subprocess.DEVNULL,
             stdout=log,
@@ -66,7 +68,7 @@ def write_configuration(
     path.write_text(to_toml({"cluster": dict(cluster), role: dict(keys)}))
 
 
-class RoleProcess(ProcessProtocol):
+class RoleProcess:
     """A server whose output is collected in `output`.
 
     `file_limit_bytes` is the maximum size of files. Larger writes fail with EFBIG.
@@ -81,37 +83,40 @@ class RoleProcess(ProcessProtocol):
         limit = "import resource as r; r.setrlimit(r.RLIMIT_FSIZE, (%d, %d));"
         program = (limit % ((file_limit_bytes,) * 2) if file_limit_bytes else "") + _TWISTD
         arguments = [f"--{key}={value}" for key, value in options.items()]
-        command = [sys.executable, "-c", program, "-n", "--pidfile=", f"penncloud-{role}"]
-        self._process: Any = reactor.spawnProcess(
-            self, sys.executable, [*command, *arguments], program_environment(), str(ROOT)
+        output, other = os.pipe()
+        self._process = start_python(
+            ["-c", program, "-n", "--pidfile=", f"penncloud-{role}", *arguments],
+            cwd=ROOT,
+            stdin=subprocess.DEVNULL,
+            stdout=other,
+            stderr=other,
+            env=program_environment(),
         )
+        os.close(other)
+        ProcessReader(reactor, self, "output", output)
 
     def wait_for_output(self, text: str) -> Deferred[None]:
         """Fires when the output contains `text`. Fails if the process ends without it."""
         found: Deferred[None] = Deferred()
         self._waiting.append((text, found))
-        self.outReceived(b"")
+        self.childDataReceived("output", b"")
         return found
 
     def signal(self, number: signal.Signals) -> Deferred[int]:
         """Send a signal. Fires with the exit code, or minus the signal that ended the process."""
         if not self.ended.called:
-            self._process.signalProcess(number)
+            self._process.send_signal(number)
         return self.ended
 
-    def outReceived(self, data: bytes) -> None:
+    def childDataReceived(self, _name: str, data: bytes) -> None:
         self.output += data.decode("utf-8", "replace")
         for waiting in list(self._waiting):
             if waiting[0] in self.output:
                 self._waiting.remove(waiting)
                 waiting[1].callback(None)
 
-    errReceived = outReceived
-
-    def processEnded(self, reason: Failure) -> None:
-        value: Any = reason.value
-        code = 0 if reason.check(ProcessDone) else value.exitCode
-        self.ended.callback(-value.signal if code is None else code)
+    def childConnectionLost(self, _name: str, _reason: Failure) -> None:
+        self.ended.callback(self._process.wait(PATIENCE_S))
         for text, found in self._waiting:
             found.errback(AssertionError(f"the process ended without {text!r}:\n{self.output}"))
         self._waiting.clear()

@@ -4,12 +4,12 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.forked_python import ForkedPython
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 
@@ -126,8 +126,8 @@ sys.exit(with_table(parser.parse_args(["--data", sys.argv[1]]), write))
 """
 
     def __init__(self, cluster: RunningCluster) -> None:
-        self._process = subprocess.Popen(
-            [sys.executable, "-c", self._PROGRAM, str(cluster.layout.root), str(self.ROWS)],
+        self._process = ForkedPython(
+            ["-c", self._PROGRAM, str(cluster.layout.root), str(self.ROWS)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env=program_environment(),

@@ -101,8 +101,7 @@ class DisasterTests(SynchronousTestCase):
         saved = Repository(Path(first), KEY).latest().configuration
         self.assertEqual(("example.test" in saved, SECRET in saved), (True, False))
         old.penncloud("backup-plan", "remove")
-        # With `prefix`, a command is not forked from a process that lacks the credentials.
-        old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"], prefix=["env"])
+        old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"])
 
         wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
         self.assertEqual(status(old)["check"]["problem"], "")
@@ -116,10 +115,10 @@ class DisasterTests(SynchronousTestCase):
         shutil.rmtree(old.layout.root)
 
         empty, running = self.cluster(), self.cluster()
-        empty.command(["restore", url, key, f"--data={empty.layout.root}"], prefix=["env"])
+        empty.command(["restore", url, key, f"--data={empty.layout.root}"])
         running.start()
         options = ["--replace", "--stop-frontends", f"--data={running.layout.root}"]
-        running.command(["restore", url, key, *options], prefix=["env"])
+        running.command(["restore", url, key, *options])
         for new in (empty, running):
             wait_until(lambda new=new: new.is_listening("http-1"), "no frontend", PATIENCE_S)
             self.user(new).log_in("alice's password")

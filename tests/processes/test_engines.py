@@ -4,13 +4,13 @@ import os
 import re
 import smtplib
 import subprocess
-import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.forked_python import ForkedPython
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -65,8 +65,8 @@ class PostgresTests(SynchronousTestCase):
 
     def test_interrupted_command_exits(self) -> None:
         url = postgres.shared_server().create_database()
-        with subprocess.Popen(
-            [sys.executable, "-c", _ENDLESS_COMMAND, url],
+        with ForkedPython(
+            ["-c", _ENDLESS_COMMAND, url],
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             env=program_environment(),

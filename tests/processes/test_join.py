@@ -19,6 +19,7 @@ from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
 from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.forked_python import ForkedPython
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.test_upgrade import RELEASE
@@ -90,15 +91,8 @@ class JoinTests(SynchronousTestCase):
         self.assertIn("The token is still valid", second.join(token, "--timeout=0", expect=1))
         port = free_base_port()
         join = ["join", token, f"--data={second.layout.root}", "--no-systemd", "--no-single"]
-        with subprocess.Popen(
-            [
-                sys.executable,
-                "-m",
-                "penncloud.cli",
-                *join,
-                f"--base-port={port}",
-                f"--smtp-port={port + 9}",
-            ],
+        with ForkedPython(
+            ["-m", "penncloud.cli", *join, f"--base-port={port}", f"--smtp-port={port + 9}"],
             env=program_environment(),
             stdout=subprocess.PIPE,
         ) as process:

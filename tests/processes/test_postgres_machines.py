@@ -109,8 +109,8 @@ class ChangingCloudTests(PostgresCase):
         os.environ["PGDATABASE"] = name
         first, second = self.machines.new(), self.machines.new()
         options = ["--single", f"--set=store.url={server}/", *first.options]
-        first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=["env"])
-        token = first.run("node", "invite", prefix=["env"]).split()[-1]
+        first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options)
+        token = first.run("node", "invite").split()[-1]
         other = postgres.shared_server().create_database().rpartition("/")[2]
         join = ["join", token, "--detach", *second.options]
         for database, text in (
@@ -118,9 +118,8 @@ class ChangingCloudTests(PostgresCase):
             (other, "another database"),
             (name, "has joined"),
         ):
-            self.assertIn(
-                text, second.run(*join, prefix=["env", f"PGDATABASE={database}"], expect=None)
-            )
+            os.environ["PGDATABASE"] = database
+            self.assertIn(text, second.run(*join, expect=None))
 
     def test_a_new_directory_takes_the_database_over_also_without_tls(self):
         lost = self.machines.up(*self.options)

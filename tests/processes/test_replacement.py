@@ -7,7 +7,6 @@ import imaplib
 import smtplib
 import socket
 import ssl
-import sys
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
@@ -19,24 +18,14 @@ from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
 ANY = "The cloud survives the loss of any one machine."
-# Runs the command after it, `python -m penncloud.cli ...`, with a clock that is a day ahead.
-WRONG_CLOCK = (
-    sys.executable,
-    "-c",
-    "import sys, time; real = time.time; time.time = lambda: real() + 86400;"
-    " from penncloud.cli._main import main; del sys.argv[1:4]; main()",
-)
+# Code that sets the clock of a process a day ahead.
+WRONG_CLOCK = "import time; real = time.time; time.time = lambda: real() + 86400"
 
 
 def killed_at(function):
-    """Return a prefix with which the process dies when it calls a function of `penncloud.deploy`."""
+    """Return code with which the process dies when it calls a function of `penncloud.deploy`."""
     module = "penncloud.deploy." + function.partition(".")[0]
-    return (
-        sys.executable,
-        "-c",
-        f"import os, sys, {module}; penncloud.deploy.{function} = lambda *_: os._exit(9);"
-        " from penncloud.cli._main import main; del sys.argv[1:4]; main()",
-    )
+    return f"import os, {module}; penncloud.deploy.{function} = lambda *_: os._exit(9)"
 
 
 def until_status(machine, *sentences):
@@ -105,9 +94,9 @@ class LoopbackTests(SynchronousTestCase):
         first, second = self.machines.up("--single"), self.machines.new()
         join = ("join", first.invite(), "--detach", *second.options)
         for step in ("joining.write_configuration", "cloud_configuration.apply_configuration"):
-            second.run(*join, prefix=killed_at(step), expect=9)
+            second.run(*join, before=killed_at(step), expect=9)
             self.assertIn("run the same command again", second.run("up", "--detach", expect=2))
-        second.run(*join, prefix=killed_at("local_cluster.LocalCluster.start"), expect=9)
+        second.run(*join, before=killed_at("local_cluster.LocalCluster.start"), expect=9)
         self.assertIn("completes an interrupted join", second.run(*join, expect=2))
         second.run("up", "--detach")
         until_status(first, "survives the loss of machine-2")
@@ -251,14 +240,14 @@ class NamespaceTests(SynchronousTestCase):
         first, second = self.machines.up("--single"), self.machines.new()
         join = ("join", first.invite(), "--detach", *second.options)
 
-        def refused(*words, prefix=()):
-            output = second.run(*join, expect=None, prefix=prefix)
+        def refused(*words, before=""):
+            output = second.run(*join, expect=None, before=before)
             for word in words:
                 self.assertIn(word, output)
             self.assertFalse(second.layout.etc.exists())
             self.assertNotIn("machine-2", first.run("status"))
 
-        refused("clock", prefix=WRONG_CLOCK)
+        refused("clock", before=WRONG_CLOCK)
         storage = first.document.storage[0].port
         for machine, port in ((first, storage), (second, second.port + 620)):
             with self.machines.closed_port(machine, port):

@@ -42,14 +42,21 @@ class ConfigurationErrorTests(SynchronousTestCase):
         return keys
 
     def start_all(
-        self, roles: tuple[str, ...] = ROLES, cluster: dict[str, Any] = CLUSTER, **more: Any
+        self,
+        roles: tuple[str, ...] = ROLES,
+        cluster: dict[str, Any] = CLUSTER,
+        *,
+        is_forked: bool = True,
+        **more: Any,
     ) -> dict[str, str]:
         """Start servers with invalid settings. Return the error message of each."""
         processes = {}
         for role in roles:
             path = self.directory / f"{role}.toml"
             write_configuration(path, role, self.keys(role, **more), cluster)
-            processes[role] = start_role(role, ["--config", str(path)], self.directory)
+            processes[role] = start_role(
+                role, ["--config", str(path)], self.directory, is_forked=is_forked
+            )
         return {role: self.error_message(role, process) for role, process in processes.items()}
 
     def error_message(self, role: str, process: subprocess.Popen[bytes]) -> str:
@@ -60,7 +67,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
 
     def test_unknown_key(self) -> None:
         """The message names the file, the section and the key."""
-        for role, line in self.start_all(ROLES, colour="blue").items():
+        for role, line in self.start_all(ROLES, is_forked=False, colour="blue").items():
             self.assertIn(f"{role}.toml: [{role}]", line)
             self.assertIn("colour", line)
 
@@ -138,7 +145,7 @@ class StartOrderTests(SynchronousTestCase):
                 options.append(f"--data-dir={directory / role}")
             if role == "coordinator":
                 options.append("--expect-storage=1")
-            process = start_role(role, options, directory)
+            process = start_role(role, options, directory, is_forked=False)
             self.addCleanup(process.communicate)
             self.addCleanup(process.kill)
         cluster = RunningCluster(str(directory))

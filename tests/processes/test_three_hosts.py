@@ -97,10 +97,11 @@ class ThreeHostsTests(SynchronousTestCase):
     def find_problem(self) -> str:
         """Return a problem in `penncloud status` on the first host, or "" if the cluster is healthy."""
         coordinators = ",".join(f"{host.address}:8600" for host in self.hosts)
-        done = RunningCluster("unused").command(
+        commands = RunningCluster("unused")
+        commands.namespaces = self.hosts[0].namespaces
+        done = commands.command(
             ["status", "--json", "--coordinators", coordinators, "--tls-dir", machine_files.TLS],
             expect=None,
-            prefix=self.hosts[0].prefix,
         )
         if done.returncode != 0:
             return done.stderr.decode()
