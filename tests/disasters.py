@@ -23,6 +23,4 @@ def every_test():
 
 
 def test_suite():
-    # The simulations are short, so they come last, and no worker is left alone.
-    tests = filter(is_disaster, every_test())
-    return TestSuite(sorted(tests, key=lambda test: test.id().startswith("tests.harness.")))
+    return TestSuite(filter(is_disaster, every_test()))

@@ -7,6 +7,11 @@ on:
 
 jobs:
   test:
+    name: ${{ matrix.phases }}
+    strategy:
+      fail-fast: false
+      matrix:
+        phases: [lint types scripts, unit, journeys, servers, disasters, simulation]
     runs-on: ubuntu-latest
     container:
       image: debian:12
@@ -15,4 +20,13 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3 python3-pip python3-venv
       - uses: actions/checkout@v4
-      - run: .ci/run
+        with:
+          fetch-depth: 0 # the tests of upgrades take earlier releases from the history
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run ${{ matrix.phases }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failures of ${{ matrix.phases }}
+          path: _trial_temp/failures
+          if-no-files-found: ignore

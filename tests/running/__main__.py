@@ -1,0 +1,59 @@
+"""`python -m tests.running [--installed WALL_S PROCESSOR_S] PHASE...`, which `scripts/test` calls."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from twisted.python.filepath import FilePath
+from twisted.trial.util import _unusedTestDirectory
+
+from tests.running.phases import CI, ROOT, all_phases
+from tests.running.report import Report
+from tests.running.run import Run
+
+# Each further core adds three workers, with their clouds and browsers.
+_MAX_CORES = 4
+
+
+def main() -> int:
+    phases = all_phases()
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--installed", nargs=2, type=float, default=(0, 0))
+    parser.add_argument("names", nargs="+", choices=[*phases, "all"])
+    arguments = parser.parse_args()
+    names = CI if "all" in arguments.names else arguments.names
+    report = Report(sys.stdout)
+    wall_s, processor_s = arguments.installed
+    start_s = time.monotonic() - wall_s
+    report.add_process("installation", start_s, start_s + wall_s, processor_s)
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    place, lock = _unusedTestDirectory(FilePath(str(ROOT / "_trial_temp")))
+    cores = min(len(os.sched_getaffinity(0)), _MAX_CORES)
+    with tempfile.TemporaryDirectory(prefix="penncloud-tests-") as cache:
+        environment = os.environ | {
+            "PATH": f"{os.environ['PATH']}{os.pathsep}{Path(sys.executable).parent}",
+            "PENNCLOUD_TEST_CACHE": cache,
+            "PYTHONPATH": str(ROOT),
+        }
+        try:
+            selected = [phase for phase in phases.values() if phase.name in names]
+            Run(Path(place.path), environment, report).run(selected, cores)
+        except KeyboardInterrupt:
+            report.add_result("the whole run", "ERROR", "interrupted")
+        finally:
+            lock.unlock()
+    with open(place.child("times.tsv").path, "w") as table:
+        for module, times in report.modules.items():
+            print(f"{times.wall_s:.2f}\t{times.processor_s:.2f}\t{module}", file=table)
+    report.finish(time.monotonic() - start_s)
+    return 0 if report.has_passed else 1
+
+
+sys.exit(main())

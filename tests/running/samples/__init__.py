@@ -1,0 +1,1 @@
+"""Tests that the tests of the runner run. Some fail on purpose."""

@@ -1,0 +1,79 @@
+"""A run executes each test once, and passes only if all have passed."""
+
+import io
+import os
+import re
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from tests.running.phases import CI, ROOT, Phase, all_phases, every_module, mentions_disasters
+from tests.running.report import Report
+from tests.running.run import Run
+
+SAMPLES = "tests.running.samples."
+
+
+class RunTests(SynchronousTestCase):
+    def run_phases(self, *phases, cores=1):
+        """Return the results as they were printed during the run."""
+        self.directory, output = Path(self.mktemp()).absolute(), io.StringIO()
+        self.directory.mkdir()
+        self.report = Report(output)
+        Run(self.directory, os.environ | {"PYTHONPATH": str(ROOT)}, self.report).run(phases, cores)
+        results = re.findall(r"^(.*) \.\.\. \[(\w+)\]$", output.getvalue(), re.MULTILINE)
+        self.report.finish(1)
+        self.output = output.getvalue()
+        return sorted((test.rpartition(".")[2], outcome) for test, outcome in results)
+
+    def test_workers_share_the_tests_and_report_each_outcome(self):
+        results = self.run_phases(Phase("a", modules=(SAMPLES + "outcomes",), only_computes=False))
+        expected = [("test_fails", "FAIL"), ("test_is_skipped", "SKIPPED")]
+        expected += [("test_logs_an_error", "ERROR"), ("test_passes", "OK")]
+        self.assertEqual(results, expected)
+        self.assertFalse(self.report.has_passed)
+        for text in ("2 != 3", "KeyError: 'logged'", "no such program"):
+            self.assertIn(text, self.output)
+        self.assertTrue(
+            self.output.endswith("FAILED (skips=1, failures=1, errors=1, successes=1)\n")
+        )
+
+    def test_disasters_have_their_own_phase(self):
+        phase = Phase("a", modules=(SAMPLES + "outcomes",), has_disasters=True)
+        self.assertEqual(self.run_phases(phase), [("test_disaster", "OK")])
+        self.assertTrue(self.report.has_passed)
+
+    def test_a_worker_that_ends_within_a_test_fails_the_run(self):
+        results = self.run_phases(Phase("a", modules=(SAMPLES + "crash",)))
+        self.assertEqual(results, [("test_ends_the_process", "ERROR")])
+
+    def test_a_failed_command_shows_its_output_and_the_others_still_run(self):
+        results = self.run_phases(Phase("a", ("ls /nowhere", "true")))
+        self.assertEqual(results, [("ls /nowhere", "FAIL"), ("true", "OK")])
+        self.assertRegex(self.output, "ls: .*/nowhere")
+
+    def test_a_run_without_tests_fails(self):
+        self.assertEqual(self.run_phases(Phase("a")), [])
+        self.assertFalse(self.report.has_passed)
+
+    def test_a_detached_server_is_counted_and_ended(self):
+        self.run_phases(Phase("serving", modules=(SAMPLES + "detached",)))
+        self.assertTrue(self.report.has_passed, self.output)
+        module = float(re.search(rf"(\S+)  {SAMPLES}detached\n", self.output)[1])
+        phase = float(re.search(r"(\S+)  serving\n", self.output)[1])
+        self.assertTrue(0.25 <= module <= phase, self.output)
+        self.assertFalse(Path(f"/proc/{int((self.directory / 'server.pid').read_text())}").exists())
+
+
+class PhaseTests(SynchronousTestCase):
+    def test_each_test_is_in_one_phase_of_ci(self):
+        phases = [phase for name, phase in all_phases().items() if name in CI]
+        usual = [x for phase in phases if not phase.has_disasters for x in phase.modules]
+        disasters = [x for phase in phases if phase.has_disasters for x in phase.modules]
+        self.assertEqual(sorted(usual), every_module())
+        self.assertEqual(sorted(disasters), list(filter(mentions_disasters, every_module())))
+
+    def test_the_workflow_runs_each_phase_once(self):
+        workflow = (ROOT / ".github/workflows/ci.yml").read_text()
+        names = re.findall(r"\w+", re.search(r"phases: \[(.*)\]", workflow)[1])
+        self.assertEqual(sorted(names), sorted(CI))
