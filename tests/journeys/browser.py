@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,12 +18,10 @@ from typing import Any, Final, TypeVar
 
 from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
-from tests.waiting import PATIENCE_S
-
 _T = TypeVar("_T")
 
-# How long a page may take on a busy machine with two cores.
-PATIENCE_MS: Final = 1000 * PATIENCE_S
+# How long a step may take on a busy machine with two cores. A failing test waits for so long.
+PATIENCE_MS: Final = 30_000
 DESKTOP: Final = (1280, 800)
 PHONE: Final = (390, 844)
 
@@ -184,15 +183,16 @@ class Chromium:
         self._playwright.stop()
 
 
-def wait_for(page: Page, condition: Callable[[], _T | None], what: str) -> _T:
+def wait_for(
+    page: Page, condition: Callable[[], _T | None], what: str, timeout_ms: int = PATIENCE_MS
+) -> _T:
     """Wait until `condition` returns a true value, and return it."""
-    step_ms = 100
-    for _ in range(PATIENCE_MS // step_ms):
-        found = condition()
-        if found:
-            return found
-        page.wait_for_timeout(step_ms)
-    raise AssertionError(f"waited in vain for {what}")
+    deadline = time.monotonic() + timeout_ms / 1000
+    while not (found := condition()):
+        if time.monotonic() > deadline:
+            raise AssertionError(f"waited in vain for {what}")
+        page.wait_for_timeout(100)
+    return found
 
 
 def intercept(page: Page, pattern: Any, handler: Any, **options: Any) -> None:

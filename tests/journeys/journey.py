@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urljoin
 
@@ -10,12 +12,15 @@ from playwright.sync_api import Page, expect
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.journeys.browser import PATIENCE_MS, Visitor, find_chromium
+from tests.journeys.evidence import FailureWatcher, keep_evidence
 from tests.journeys.shared import SHARED, VisitedCluster
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 
 PASSWORD: Final = "correct horse battery"
 ADMIN_PASSWORD: Final = "password"
+# A trace always has the steps and the console. Recording the page at each step takes much time.
+_HAS_FULL_TRACE: Final = bool(os.environ.get("PENNCLOUD_FULL_TRACE"))
 
 
 class Journey(SynchronousTestCase):
@@ -27,6 +32,24 @@ class Journey(SynchronousTestCase):
     # "small" has one coordinator and storage server, "replicas" three each, and "postgres" a database and
     # a bucket instead. "demo" is "small" with sample data. There are always two frontends.
     store = "small"
+
+    def run(self, result: Any) -> None:
+        self._visitors: list[Visitor] = []
+        self._directories: list[Path] = []
+        super().run(FailureWatcher(result, self._keep_evidence))
+
+    def mktemp(self) -> str:
+        path = super().mktemp()
+        self._directories.append(Path(path).absolute())
+        return path
+
+    def _keep_evidence(self) -> None:
+        logs = SHARED.new_logs()
+        # The test may have started clouds of its own.
+        for number, directory in enumerate(self._directories, 1):
+            for path in directory.glob("**/logs/*.log"):
+                logs[f"{number}-{path.parents[1].name}-{path.name}"] = path.read_bytes()
+        keep_evidence(f"{self.id()}-{self.store}", self._visitors, logs)
 
     def setUp(self) -> None:
         chromium = find_chromium()
@@ -50,6 +73,8 @@ class Journey(SynchronousTestCase):
             service_workers=self.service_workers,
             **options,
         )
+        visitor.context.tracing.start(snapshots=_HAS_FULL_TRACE, screenshots=_HAS_FULL_TRACE)
+        self._visitors.append(visitor)
         self.addCleanup(visitor.close)
         self.addCleanup(visitor.check)
         return visitor

@@ -1,8 +1,8 @@
 """Cluster and browser that the browser tests of a process share.
 
-The first test starts both. The cluster is stopped when no test has used it for a while, because other
-tests need the processor, and the browser at the end of the process. Tests do not disturb each other,
-because each creates its own accounts.
+Each is started when a test first needs it. The cluster is stopped when no test has used it for a while,
+because other tests need the processor, and the browser at the end of the process. Tests do not disturb
+each other, because each creates its own accounts.
 """
 
 from __future__ import annotations
@@ -65,12 +65,17 @@ class SharedServers:
         self._cluster: VisitedCluster | None = None
         self._browser: Chromium | None = None
         self._store = ""
+        self._log_sizes: dict[Path, int] = {}
         atexit.register(self.stop)
 
     @property
     def cluster(self) -> VisitedCluster:
-        assert self._cluster is not None
-        return self._cluster
+        with self._lock:
+            if self._cluster is None:
+                self._root = Path(tempfile.mkdtemp(prefix="penncloud-journeys-"))
+                self._cluster = VisitedCluster(str(self._root / "data"), _options(self._store))
+                self._cluster.start()
+            return self._cluster
 
     @property
     def browser(self) -> Chromium:
@@ -78,19 +83,22 @@ class SharedServers:
         return self._browser
 
     def acquire(self, chromium: str, store: str) -> None:
-        """Start cluster and browser if necessary. `chromium` is an executable. See `Journey.store`."""
+        """Begin a test. `chromium` is an executable. See `Journey.store`."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
         if store != self._store:
             self.stop()
             self._store = store
-        with self._lock:
-            if self._cluster is None:
-                self._root = Path(tempfile.mkdtemp(prefix="penncloud-journeys-"))
-                self._cluster = VisitedCluster(str(self._root / "data"), _options(store))
-                self._cluster.start()
+        self._log_sizes = {path: path.stat().st_size for path in self._logs()}
         if self._browser is None:
             self._browser = Chromium(chromium)
+
+    def new_logs(self) -> dict[str, bytes]:
+        """Return what the servers have logged since `acquire`, by the name of the file."""
+        return {x.name: x.read_bytes()[self._log_sizes.get(x, 0) :] for x in self._logs()}
+
+    def _logs(self) -> list[Path]:
+        return list(self._root.glob("data/logs/*.log")) if self._root else []
 
     def release(self) -> None:
         # Not a timer of the reactor, because trial reports its pending calls as errors.

@@ -35,11 +35,13 @@ def main() -> int:
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     place, lock = _unusedTestDirectory(FilePath(str(ROOT / "_trial_temp")))
+    failures = place.child("failures")
     cores = min(len(os.sched_getaffinity(0)), _MAX_CORES)
     with tempfile.TemporaryDirectory(prefix="penncloud-tests-") as cache:
         environment = os.environ | {
             "PATH": f"{os.environ['PATH']}{os.pathsep}{Path(sys.executable).parent}",
             "PENNCLOUD_TEST_CACHE": cache,
+            "PENNCLOUD_TEST_FAILURES": failures.path,
             "PYTHONPATH": str(ROOT),
         }
         try:
@@ -53,6 +55,8 @@ def main() -> int:
         for module, times in report.modules.items():
             print(f"{times.wall_s:.2f}\t{times.processor_s:.2f}\t{module}", file=table)
     report.finish(time.monotonic() - start_s)
+    if failures.exists():
+        print(f"Screenshots, traces and logs of the failed journeys are in {failures.path}")
     return 0 if report.has_passed else 1
 
 
