@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from functools import cache, partial
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, ClassVar
 
 import treq
 from attrs import define, field
@@ -55,42 +55,15 @@ rendering._read_template = cache(rendering._read_template)
 rendering._Templates = partial(rendering._Templates, bytecode_cache=_CompiledTemplates())
 # The static files have some megabytes, which each frontend would read and hash again.
 web_server.Statics = cache(web_server.Statics)
-_COMPILED_MAPS: dict[tuple[str, ...], MatchingMap] = {}
 
 
-class _SharedMap(MatchingMap):
-    """Compiles a list of routes once for all frontends. The name of an endpoint includes URL and methods."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._added: list[Any] = []
-
-    def add(self, rulefactory: Any) -> None:
-        self._added.append(rulefactory)
-        self._remap = True
-
-    def update(self) -> None:
-        if not self._remap:
-            return
-        endpoints = tuple(rule.endpoint for rule in self._added)
-        if endpoints not in _COMPILED_MAPS:
-            compiled = _COMPILED_MAPS[endpoints] = MatchingMap()
-            for setting in ("strict_slashes", "merge_slashes", "converters"):
-                setattr(compiled, setting, getattr(self, setting))
-            for rule in self._added:
-                compiled.add(rule.empty())
-            compiled.update()
-        compiled = _COMPILED_MAPS[endpoints]
-        self._matcher, self._rules_by_endpoint = compiled._matcher, compiled._rules_by_endpoint
-        self._remap = False
-
-
-application.MatchingMap = _SharedMap
-_RULES: dict[str, Any] = {}  # by endpoint
+# Klein's registration of routes is replaced, because it is what would make these tests slow. They start
+# thousands of frontends with 750 routes each, and one would take eight times as long. Requests still go
+# through Klein and Werkzeug. `test_routing` compares the result with that of the real registration.
 
 
 class _LazyEndpoints(dict):
-    """Lets Klein wrap the function of a route at its first request. A test uses few of the routes."""
+    """Lets Klein register the function of a route at its first request. A test uses few of the routes."""
 
     def __init__(self) -> None:
         self.waiting: dict[str, tuple[str, dict[str, Any], Any]] = {}
@@ -98,25 +71,47 @@ class _LazyEndpoints(dict):
     def __missing__(self, endpoint: str) -> Any:
         url, options, function = self.waiting[endpoint]
         app = Klein()
-        app._url_map, app._endpoints = _SharedMap(), self
+        app._url_map, app._endpoints = SimpleNamespace(add=lambda _rule: None), self
         app.route(url, **options)(function)
         return self[endpoint]
 
 
+class _SharedMap(MatchingMap):
+    """Compiles a list of routes once for all frontends. The name of an endpoint includes URL and methods."""
+
+    _compiled: ClassVar[dict[tuple[str, ...], MatchingMap]] = {}
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.endpoints = _LazyEndpoints()
+
+    def add_lazily(self, url: str, options: dict[str, Any], function: Any) -> None:
+        self.endpoints.pop(options["endpoint"], None)  # As in Klein, the latest function wins.
+        self.endpoints.waiting[options["endpoint"]] = url, options, function
+        self._remap = True
+
+    def update(self) -> None:
+        if not self._remap:
+            return
+        names = tuple(self.endpoints.waiting)
+        if names not in self._compiled:
+            compiled = self._compiled[names] = MatchingMap()
+            for setting in ("strict_slashes", "merge_slashes", "converters"):
+                setattr(compiled, setting, getattr(self, setting))
+            for url, options, _ in self.endpoints.waiting.values():
+                compiled.add(Rule(url, **options))
+            compiled.update()
+        compiled = self._compiled[names]
+        self._matcher, self._rules_by_endpoint = compiled._matcher, compiled._rules_by_endpoint
+        self._remap = False
+
+
 def _route_lazily(app: Any, url: str, **options: Any) -> Callable[[Any], None]:
-    def register(function: Any) -> None:
-        if not isinstance(app._endpoints, _LazyEndpoints):
-            app._endpoints = _LazyEndpoints()
-        endpoint = options["endpoint"]
-        app._endpoints.pop(endpoint, None)  # As in Klein, the latest function wins.
-        app._endpoints.waiting[endpoint] = url, options, function
-        if endpoint not in _RULES:
-            _RULES[endpoint] = Rule(url, **options)
-        app.url_map.add(_RULES[endpoint])
-
-    return register
+    app._endpoints = app._url_map.endpoints
+    return partial(app._url_map.add_lazily, url, options)
 
 
+application.MatchingMap = _SharedMap
 application.Klein = SimpleNamespace(route=_route_lazily, handle_errors=Klein.handle_errors)
 
 

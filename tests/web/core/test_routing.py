@@ -1,0 +1,51 @@
+"""`tests.web.frontend` registers routes in a cheaper way than Klein, with the same result."""
+
+from klein import Klein
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred
+from twisted.trial.unittest import TestCase
+
+from penncloud.web.core import application
+from penncloud.web.core.url_map import MatchingMap
+from tests.web.frontend import start_frontend
+
+
+def _rules(frontend):
+    return [
+        (
+            each.rule,
+            each.methods,
+            each.endpoint,
+            each.defaults,
+            each.strict_slashes,
+            each.merge_slashes,
+        )
+        for each in frontend.site.application.url_map.iter_rules()
+    ]
+
+
+class RealRegistrationTests(TestCase):
+    def setUp(self):
+        self.cheap = self.start()
+        self.patch(application, "Klein", Klein)
+        self.patch(application, "MatchingMap", MatchingMap)
+        self.real = self.start()
+
+    def start(self):
+        frontend = start_frontend(reactor)
+        self.addCleanup(lambda: Deferred.fromCoroutine(frontend.stop()))
+        return frontend
+
+    def test_routes_are_the_same(self):
+        self.assertGreater(len(_rules(self.real)), 500)
+        self.assertEqual(_rules(self.cheap), _rules(self.real))
+
+    async def test_answers_are_the_same(self):
+        paths = "/", "/files/", "/files/missing/a", "//files", "/logout", "/unknown", "/dav/"
+        answers = []
+        for frontend in (self.cheap, self.real):
+            browser = frontend.browser()
+            self.assertEqual((await browser.sign_up("ada")).status, 303)
+            found = [await browser.get(path) for path in paths]
+            answers.append([(each.status, each.body) for each in found])
+        self.assertEqual(*answers)
