@@ -110,6 +110,8 @@ def _begin_worker(parent: int) -> None:
     # Exit with the parent process.
     end_with_parent(parent)
     _quiet()
+    _scenarios()
+    gc.freeze()  # Each run collects garbage, which would visit all modules.
 
 
 def _simulate(scenario: str, seed: int, rule: str, limits: Limits) -> Result:

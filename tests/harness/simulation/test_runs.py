@@ -23,12 +23,13 @@ from tests.long import IS_LONG
 
 # Fewer seconds than usual, because many runs follow each other.
 _PRINT_DIGESTS = """
-import sys
+import gc, sys
 from twisted.logger import globalLogBeginner
 globalLogBeginner.beginLoggingTo([], redirectStandardIO=False, discardBuffer=True)
 from tests.harness.simulation.scenario import Limits
 from tests.harness.simulation.scenarios import SCENARIOS
 for name in sys.argv[1:]:
+    gc.freeze()
     print(name, SCENARIOS[name].simulate(5, Limits(until_s=3.0)).digest)
 """
 
@@ -37,7 +38,6 @@ class SimulationCase(SynchronousTestCase):
     def setUp(self) -> None:
         # Every run collects garbage, which is slow if it has to visit the objects of all other tests.
         gc.freeze()
-        self.addCleanup(gc.unfreeze)
 
     def simulate(
         self, scenario: str, seed: int, rule: str = "", limits: Limits = NO_LIMITS
