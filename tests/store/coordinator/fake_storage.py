@@ -40,6 +40,7 @@ from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.coordinator.messages import ClusterView
 from penncloud.store.coordinator.node import CoordinatorNode
 from tests.harness.simulation.host import Host, Node
+from tests.harness.simulation.process import Process
 from tests.harness.simulation.world import World
 
 INTERVAL_S = 0.1
@@ -222,6 +223,10 @@ class FakeCluster:
         repair_after_s: float = 10.0,
     ) -> None:
         self.world = World(seed)
+        # Conditions read the view after each event, but only an event of the leader changes it.
+        self._viewed: CoordinatorNode | None = None
+        self._view = ClusterView([], [], [])
+        self.world.observers["view"] = self._forget_view
         self.disks: dict[str, FakeDisk] = {}
         self.proposed: list[Proposed] = []
         self._primaries: dict[tuple[int, int], tuple[str, int]] = {}
@@ -283,7 +288,15 @@ class FakeCluster:
     def view(self) -> ClusterView:
         """Return the view of the leader, or an empty one if there is no leader."""
         leader = self.leader()
-        return ClusterView([], [], []) if leader is None else leader.view()
+        if leader is None:
+            return ClusterView([], [], [])
+        if self._viewed is not leader:
+            self._viewed, self._view = leader, leader.view()
+        return self._view
+
+    def _forget_view(self, process: Process) -> None:
+        if process.host.node is self._viewed:
+            self._viewed = None
 
     def are_connected(self, one: str, other: str) -> bool:
         """Whether both servers run and can reach each other."""

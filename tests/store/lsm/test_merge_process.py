@@ -60,6 +60,11 @@ class ProcessMergerTests(TestCase):
         await self.engine.close()
         await self.disk.close()
 
+    async def child_has_started(self) -> None:
+        """Return before the reactor has sent the child its request."""
+        while self.merger._child is None:
+            await deferLater(reactor, 0)
+
     async def test_same_cells(self) -> None:
         """The merged table has the newest cells, and the old tables are removed."""
         before = list(self.engine.scan_tablet(1))
@@ -88,7 +93,7 @@ class ProcessMergerTests(TestCase):
         """Closing the engine stops the child, and the old tables remain."""
         before = list(self.engine.scan_tablet(1))
         compacting = self.engine.compact(1)
-        await deferLater(reactor, 0.05)
+        await self.child_has_started()
         closing = Deferred.fromCoroutine(self.engine.close())
         with self.assertRaises(ChildFailed):
             await compacting
@@ -103,7 +108,8 @@ class ProcessMergerTests(TestCase):
         """If the child is killed, the server does the merge itself."""
         before = list(self.engine.scan_tablet(1))
         compacting = self.engine.compact(1)
-        reactor.callLater(0.02, self.merger.stop)
+        await self.child_has_started()
+        self.merger.stop()
         await compacting
         self.assertEqual(list(self.engine.scan_tablet(1)), before)
         self.assertEqual(len(self.disk.listdir("lsm/tables")), 1)

@@ -23,10 +23,21 @@ from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.local import TURN_READS
 from penncloud.store.server.node import StorageNode
 from penncloud.store.table import PutCell, Table
+from tests.harness.memory_disk import MemoryDisk
 from tests.processes.ports import free_ports
 from tests.store.table_contract import TableContract
 
 SERVERS = 3
+# Creating the files of four servers takes most of a test's time. These depend on files or their threads.
+ON_REAL_DISKS = (
+    "test_put_get",
+    "test_linearizable",
+    "test_lost_connections",
+    "test_restart",
+    "test_snapshot_outlives_its_connections",
+    "test_stored_value_does_not_follow_the_buffer_of_its_caller",
+    "test_text_in_place_of_bytes_does_not_reach_the_log",
+)
 
 
 class StoredTableContract(TableContract):
@@ -45,8 +56,10 @@ class StoredTableContract(TableContract):
     def neighbours(self):
         return None
 
-    def disk(self, name: str) -> RealDisk:
+    def disk(self, name: str) -> RealDisk | MemoryDisk:
         """Return the disk of a server, with the same directory after a restart."""
+        if self._testMethodName not in ON_REAL_DISKS:
+            return MemoryDisk(reactor, random.Random(name), sync_s=0)
         directory = self.directory / name
         directory.mkdir(parents=True, exist_ok=True)
         return RealDisk(str(directory), reactor)
@@ -54,8 +67,9 @@ class StoredTableContract(TableContract):
     async def start(self) -> None:
         port = int(self.cluster.coordinators[0].rpartition(":")[2])
         role = Coordinator(id="coordinator-1", port=port, expect_storage=SERVERS, initial_tablets=6)
-        if self._testMethodName.startswith("test_stamps"):
-            # A failover on a busy machine would replace the stamps of unchanged rows.
+        role = replace(role, raft_heartbeat_ms=10, election_timeout_ms=40)
+        if self._testMethodName != "test_restart":
+            # A busy machine would cause failovers, which also replace the stamps of unchanged rows.
             role = replace(role, dead_after_missed=600)
         coordinator = CoordinatorNode(
             self.environment, self.cluster, role, CollectorRegistry(), self.disk(role.id)
