@@ -2,7 +2,8 @@
 
 Scripts send JSON. Browsers without scripts send forms, in which each selected file or folder is a field
 `item` with the value `VERSION:NAME`. An action fails if the entry has another version, which means that it
-was changed after the page was loaded.
+was changed after the page was loaded. With `accepts_own`, which all pages send, it fails only if somebody
+else has changed it: a page can be older than its user's last change.
 """
 
 from __future__ import annotations
@@ -39,15 +40,19 @@ class Arguments(msgspec.Struct):
     target_path: str = ""
     items: list[SelectedItem] = []
     ids: list[str] = []  # of deleted entries
+    accepts_own: bool = False
 
     def selected(self) -> list[Item]:
         """Return the selected files and folders. Raises WebError if there are none."""
         if not self.items:
             raise WebError(400, tr("Select files or folders first."))
-        return [Item(self.folder, item.name, parse_version(item.version)) for item in self.items]
+        return [self._item(item.name, item.version) for item in self.items]
 
     def single(self) -> Item:
-        return Item(self.folder, self.name, parse_version(self.version))
+        return self._item(self.name, self.version)
+
+    def _item(self, name: str, version: str) -> Item:
+        return Item(self.folder, name, parse_version(version), self.accepts_own)
 
     async def target_folder(self, home: Home) -> str:
         """Return the id of the folder to move or copy to. Raises NoSuchEntry."""
@@ -71,6 +76,7 @@ def read_arguments(request: WebRequest, max_items: int = MAX_ITEMS) -> Arguments
             target_path=form.text("target_path", ""),
             items=[SelectedItem(name, version) for version, _, name in items],
             ids=form.all("id"),
+            accepts_own=bool(form.text("accepts_own", "")),
         )
     if len(arguments.items) > max_items or len(arguments.ids) > max_items:
         raise WebError(

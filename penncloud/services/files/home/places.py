@@ -278,7 +278,7 @@ class Places:
             if entry is not None and entry.owner:
                 place = await self.shared(entry.id)
                 _, original = await place.tree.find_id(entry.id)
-                return place, Item(original.folder, original.name, item.version)
+                return place, evolve(item, folder=original.folder, name=original.name)
         return place, evolve(item, folder=place.folder_id)
 
     async def release_name(self, folder_id: str, name: str) -> None:

@@ -317,6 +317,8 @@ async def _move_between(
     with target.errors_as_seen():
         copy = await copier.copy(item, destination.folder, destination.name, overwrite=overwrite)
     has_all_versions = await copier.copy_versions()
+    if item.accepts_own:  # The copy would lack a later change, also the user's own.
+        item = Item(item.folder, item.name, entry.version)
     documents = DocumentMoves(source.tree, copier)
     try:
         with target.errors_as_seen():

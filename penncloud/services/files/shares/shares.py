@@ -50,6 +50,7 @@ from penncloud.services.files.tree.cells import (
     if_name_unchanged,
     if_unchanged,
     put_entry,
+    put_node,
 )
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -447,15 +448,15 @@ class Shares(Generic[Checked]):
     async def _with_node(self: Shares[Manage], entry: Entry) -> Entry:
         """Return the current entry, and make sure that it can be found by its id.
 
-        Files of version 0.2 cannot until they are written again.
+        Files of version 0.2 have no node. The entry is not written, so the version that clients know stays.
         """
         current = await self._tree.find(entry.folder, entry.name)
         if current is None or current.id != entry.id:
             raise NoSuchEntry(tr("“{name}” does not exist", name=entry.name))
         current = await self._tree.with_size(current)
-        operations = [if_unchanged(current), *put_entry(current, current)]
-        result = await self._tree.writable_row().mutate(operations)
-        return msgspec.structs.replace(current, version=result.version)
+        operations = [if_unchanged(current), put_node(current, current.folder)]
+        await self._tree.writable_row().mutate(operations)
+        return current
 
     @retry_on_conflict
     async def _mount(self, entry: Entry, recipient: Tree[Edit]) -> None:

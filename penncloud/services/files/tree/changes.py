@@ -10,7 +10,8 @@ from typing import Final, Literal
 
 import msgspec
 
-from penncloud.services.base.records import HEX, ChangeLog, json_of
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import HEX, ChangeLog, ReadOnlyRow, json_of
 from penncloud.services.files.tree.entries import Entry, Kind
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.store.table import AppendCell
@@ -82,3 +83,18 @@ def add_to_recent(*uploads: UploadedFile) -> AppendCell:
 def record(changes: Sequence[Change]) -> AppendCell:
     """Return the operation that records changes. A mutation can have only one."""
     return CHANGES.append(list(changes))
+
+
+async def actors_since(row: ReadOnlyRow, entry: Entry, version: int) -> set[str]:
+    """Return who has changed an entry after it had `version`, as far as the logs tell.
+
+    A change of only its times or properties has no record.
+    """
+    saves, others = await both(
+        row.page(RECENT.after(version).through(entry.version), KEPT_RECORDS, reverse=True),
+        row.page(CHANGES.after(version).through(entry.version), KEPT_RECORDS, reverse=True),
+    )
+    files = (each.record for newest in saves.values() for each in newest.with_earlier)
+    changes = (each for some in others.values() for each in some)
+    authors = {each.author for each in files if each.id == entry.id}
+    return authors | {each.actor for each in changes if each.entry_id == entry.id}

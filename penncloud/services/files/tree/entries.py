@@ -198,11 +198,15 @@ class Location(NamedTuple):
 
 @frozen
 class Item:
-    """An entry to change. If `version` is given, the entry is changed only if it has this version."""
+    """An entry to change. If `version` is given, the entry is changed only if it has this version.
+
+    With `accepts_own`, it can also have a later one, if the acting user has made all changes since.
+    """
 
     folder: str
     name: str
     version: int | None = None
+    accepts_own: bool = False
 
 
 class FilesError(PennCloudError):

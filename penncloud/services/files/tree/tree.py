@@ -30,7 +30,7 @@ from penncloud.services.files.tree.cells import (
     entry_column,
     is_id,
 )
-from penncloud.services.files.tree.changes import CHANGES, RECENT
+from penncloud.services.files.tree.changes import CHANGES, RECENT, actors_since
 from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -370,9 +370,12 @@ class Tree(Generic[Checked]):
         if entry is None:
             raise NoSuchEntry(tr("“{name}” does not exist", name=item.name))
         # A shared entry has the version that it has in the tree of its owner.
-        if item.version not in (None, entry.version) and not entry.owner:
-            raise Changed(entry)
-        return entry
+        if item.version is None or item.version == entry.version or entry.owner:
+            return entry
+        may_be_own = item.accepts_own and item.version < entry.version
+        if may_be_own and await actors_since(self.row, entry, item.version) == {self.actor}:
+            return entry
+        raise Changed(entry)
 
     async def find_with_size(self, folder_id: str, name: str) -> Entry | None:
         entry = await self.find(folder_id, name)
