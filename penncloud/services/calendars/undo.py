@@ -68,7 +68,9 @@ async def undo(
             item = Item(step.name, content.uid, "", 0, step.earlier, {})
             if not await scheduling.own_answer(view, item, content.main):
                 content = _after_cancellation(content)
-        etag = (await view.require(Edit).put(step.name, content, step.etag)).etag
+        await view.require(Edit).put(step.name, content, step.etag)
+        # The answer of a room has changed it since.
+        etag = next((each.etag for each in await view.get_many([step.name])), "")
     return etag
 
 

@@ -39,6 +39,7 @@ from penncloud.web.calendars._listing import (
 )
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
+from penncloud.web.calendars._successors import successor_in_place, successors_of_update
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
@@ -179,17 +180,21 @@ class EventPages(Pages):
         start, end = When(first, start_time, last, end_time, False, "").times(zone)
         if old.is_all_day:
             start, end = date.fromordinal(start.toordinal()), date.fromordinal(end.toordinal())
+        new_start, scope = in_zone_of(old.start, start), read_scope(request)
         item = await self._cloud.feature(CalendarsFeature).editor.update(
             view,
             name,
-            EventFields(start=in_zone_of(old.start, start), end=in_zone_of(old.end, end)),
+            EventFields(start=new_start, end=in_zone_of(old.end, end)),
             key=opened.key,
-            scope=read_scope(request),
+            scope=scope,
             etag=form.text("etag"),
         )
         steps = await steps_back(view, opened.item, item)
         message = await with_refusals(tr("Event moved"), view, item)
-        return done(request, message, local(start, zone).date(), steps, item.etag)
+        moved = None if scope == "this" else (old, new_start)
+        successors = await successors_of_update(view, opened.item, view, item, moved)
+        day = local(start, zone).date()
+        return done(request, message, day, steps, item.etag, successors=successors)
 
     async def answer(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
@@ -211,11 +216,13 @@ class EventPages(Pages):
             form.text("proposal"),
             accepts=decision == "accept",
         )
+        successors = [await successor_in_place(view, opened.item)]
         if decision == "decline":
-            return done(request, tr("Proposal declined"), day)
+            return done(request, tr("Proposal declined"), day, successors=successors)
         item = await view.get(name)
         steps = await steps_back(view, opened.item, item)
-        return done(request, await with_refusals(tr("Event moved"), view, item), day, steps)
+        message = await with_refusals(tr("Event moved"), view, item)
+        return done(request, message, day, steps, successors=successors)
 
     async def reminders(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
@@ -252,4 +259,5 @@ class EventPages(Pages):
             return self._context.page(
                 request, "calendars/done.html", message=message, undo=undo_text(steps), back=back
             )
-        return done(request, message, day, steps, url=back)
+        successors = [await successor_in_place(opened.view, opened.item)]
+        return done(request, message, day, steps, url=back, successors=successors)

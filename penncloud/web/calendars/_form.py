@@ -31,6 +31,7 @@ from penncloud.web.calendars._attendees import (
 from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
+from penncloud.web.calendars._successors import successors_of_update
 from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
@@ -193,10 +194,11 @@ class EventForm(Pages):
             if is_same_calendar
             else await self._cloud.calendars.open(view.user, typed.calendar)
         )
+        fields = await self._fields(request, typed, present, event.occurrence)
         item = await self._cloud.feature(CalendarsFeature).editor.update(
             view,
             event.item.name,
-            await self._fields(request, typed, present, event.occurrence),
+            fields,
             key=event.key,
             scope=scope,
             etag=event.item.etag,
@@ -204,7 +206,12 @@ class EventForm(Pages):
         )
         steps = await steps_back(view, event.item, item) if is_same_calendar else []
         message = await with_refusals(tr("Event saved"), target, item)
-        return done(request, message, read_day(typed.when.start_date), steps, item.etag)
+        moved = None
+        if event.occurrence and scope != "this" and typed.repetition == present.repetition:
+            moved = event.occurrence, fields.start or event.occurrence.start
+        successors = await successors_of_update(view, event.item, target, item, moved)
+        day = read_day(typed.when.start_date)
+        return done(request, message, day, steps, item.etag, successors=successors)
 
     async def _changes(self, typed: Typed, opened: Typed) -> dict[str, Any]:
         """The field for people rewrites its text, so only other addresses count as a change."""

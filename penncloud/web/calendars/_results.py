@@ -18,6 +18,7 @@ from penncloud.services.collections.collections import (
     BadObject,
     NoSuchCollection,
 )
+from penncloud.web.calendars._successors import Successor
 from penncloud.web.core.application import Application, ErrorStatuses, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
@@ -50,13 +51,14 @@ def done(
     etag: str = "",
     *,
     url: str = "",
+    successors: Sequence[Successor] = (),
 ) -> bytes:
     """Tell a script what was done, or show `url` or else the day of the event."""
     url = url or day_path(day)
     if request.wants_page:
         return see_other(request, url)
     result = {"message": message, "url": url, "undo": undo_text(steps), "etag": etag}
-    return json_response(request, result)
+    return json_response(request, result | {"successors": msgspec.to_builtins(successors)})
 
 
 def mount(app: Application, context: WebContext) -> None:

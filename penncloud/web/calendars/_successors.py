@@ -1,0 +1,94 @@
+"""The addresses and ETags that the occurrences of an event have after a change.
+
+The grid shows the old ones until it is loaded again. With these, its script can send the next change at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.ical.series import Occurrence, Series
+from penncloud.services.calendars.ical.times import DAY_S, Time, instant
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
+from penncloud.web.calendars._listing import event_path
+
+# The grid of a month has six weeks.
+_SHOWN_DAYS: Final = 42
+_MAX_OCCURRENCES: Final = 200
+
+
+class Successor(msgspec.Struct, frozen=True, rename="camel"):
+    """A `url` without a query stands for all further occurrences. `new_etag` is "" if the event is gone."""
+
+    url: str
+    etag: str
+    new_url: str
+    new_etag: str
+
+
+async def successor_in_place(view: CalendarView[BusyTimes], old: Item) -> Successor:
+    """Return the successor for a change that has kept the address of an event, or has deleted it."""
+    # It is read again, because the answer of a room has changed it since.
+    present = next(iter(await view.get_many([old.name])), None)
+    url = event_path(view, old.name)
+    return Successor(url, old.etag, url, present.etag if present else "")
+
+
+async def successors_of_update(
+    view: CalendarView[BusyTimes],
+    old: Item,
+    target: CalendarView[BusyTimes],
+    new: Item,
+    moved: tuple[Occurrence, Time] | None,
+) -> list[Successor]:
+    """Return the successors for `Editor.update`, the most specific first.
+
+    `moved` has an occurrence and its new start, if its neighbours have moved or were split off with it.
+    """
+    rest, url = await successor_in_place(view, old), event_path(target, new.name)
+    etag = rest.new_etag if url == rest.url else (await successor_in_place(target, new)).new_etag
+    if not rest.new_etag:
+        rest = Successor(rest.url, old.etag, url, etag)
+    found = []
+    if moved and old.content.series.repeats:
+        with suppress(TooManyRepetitions):
+            found = [
+                Successor(
+                    event_path(view, old.name, before.key),
+                    old.etag,
+                    event_path(target, new.name, after.key),
+                    etag,
+                )
+                for before, after in _pairs(old.content.series, new.content.series, *moved)
+            ]
+    return [*found, rest]
+
+
+def _pairs(
+    old: Series, new: Series, occurrence: Occurrence, start: Time
+) -> Iterator[tuple[Occurrence, Occurrence]]:
+    """Yield occurrences before and after a move. The next one stays the next one."""
+    start_s = instant(start)
+    moved = [each for each in new.between(start_s, start_s + 1) if instant(each.start) == start_s]
+    if len(moved) == 1:
+        yield occurrence, moved[0]
+        if old.most_within(2 * _SHOWN_DAYS) <= _MAX_OCCURRENCES:
+            for side in (1, -1):
+                yield from zip(
+                    _neighbours(old, occurrence, side),
+                    _neighbours(new, moved[0], side),
+                    strict=False,
+                )
+
+
+def _neighbours(series: Series, occurrence: Occurrence, side: int) -> list[Occurrence]:
+    """Return the occurrences that the rules put after (1) or before (-1) one, the nearest first."""
+    origin_s, reach_s = instant(occurrence.recurrence_id or occurrence.start), _SHOWN_DAYS * DAY_S
+    near = *series.between(origin_s - reach_s, origin_s + reach_s), *series.overrides.values()
+    by_distance = {side * (instant(x.recurrence_id or x.start) - origin_s): x for x in near}
+    return [by_distance[each] for each in sorted(by_distance) if 0 < each < reach_s]
