@@ -1,0 +1,1 @@
+"""Tests of the scripts in static/js, which `npm test` runs."""

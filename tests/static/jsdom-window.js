@@ -1,0 +1,218 @@
+// Adds to a window of jsdom what our scripts use and it lacks. Nothing has a size, no style sheet applies, and frames stay empty.
+
+import { webcrypto } from "node:crypto";
+import { createRequire } from "node:module";
+
+export const { implForWrapper } = createRequire(import.meta.url)("jsdom/lib/jsdom/living/generated/utils.js");
+
+const ARIA = "Busy Checked ColIndex Current Description Disabled Expanded Hidden Invalid Label Level Pressed Selected Sort".split(" ");
+// Node.js 18 and 20 lack these.
+const NEWER_JAVASCRIPT = `
+  Promise.withResolvers ??= () => {
+    const parts = {};
+    return Object.assign(parts, { promise: new Promise((resolve, reject) => Object.assign(parts, { resolve, reject })) });
+  };
+  for (const [name, method] of [["toReversed", "reverse"], ["toSorted", "sort"]]) {
+    Object.defineProperty(Array.prototype, name, { value(...order) { return [...this][method](...order); } });
+  }
+  String.prototype.toWellFormed ??= function () { return this.replace(/\\p{Surrogate}/gu, "\\ufffd"); };`;
+
+/** Return whether an element is on the screen, as far as attributes tell. */
+export function isShown(element) {
+  for (let each = element; each; each = each.parentElement) {
+    const isFolded = each.parentElement?.localName === "details" && !each.parentElement.open && each.localName !== "summary";
+    const isClosed = each.localName === "dialog" ? !each.open : each.hasAttribute("popover");
+    if (each.hidden || isFolded || (isClosed && !each.hasAttribute("data-top-layer")) || each.localName === "noscript") {
+      return false;
+    }
+  }
+  return element.isConnected;
+}
+
+/** Return the bytes of a Blob of jsdom. */
+export const bytesOf = (blob) => implForWrapper(blob)._buffer;
+
+const define = (prototype, name, get, set) => Object.defineProperty(prototype, name, { get, set, configurable: true });
+
+function addLayout(window) {
+  const { Element, HTMLElement, Range, document } = window;
+  window.ResizeObserver = window.IntersectionObserver = class {
+    observe() {}
+    unobserve() {}
+    disconnect() {}
+  };
+  window.visualViewport = new window.EventTarget();
+  window.matchMedia = (query) => Object.assign(new window.EventTarget(), { matches: /min-width|pointer: fine|hover: hover/.test(query) });
+  for (const name of ["scrollIntoView", "scrollTo", "scrollBy"]) {
+    window[name] = Element.prototype[name] = () => {};
+  }
+  Range.prototype.getClientRects = () => [];
+  Range.prototype.getBoundingClientRect = () => document.body.getBoundingClientRect();
+  define(HTMLElement.prototype, "offsetParent", function () {
+    return isShown(this) ? document.body : null;
+  });
+  // jsdom would search its own style sheet for each element, which takes most of the time of a test.
+  window.getComputedStyle = (element) => ({
+    ...{ direction: "ltr", visibility: "visible", whiteSpace: "pre-wrap", display: isShown(element) ? "block" : "none" },
+    getPropertyValue: () => "",
+  });
+}
+
+/** Modal dialogs and popovers. While one is open, it has the attribute `data-top-layer`. */
+function addTopLayer(window) {
+  const { Document, Element, Event, HTMLDialogElement, HTMLElement, document } = window;
+  const focusedBefore = new WeakMap();
+  const enter = (element, focused) => {
+    focusedBefore.set(element, document.activeElement);
+    element.toggleAttribute("data-top-layer", true);
+    (element.querySelector("[autofocus]") ?? focused?.())?.focus();
+  };
+  const leave = (element) => {
+    element.removeAttribute("data-top-layer");
+    if (element.contains(document.activeElement)) {
+      document.activeElement.blur();
+      focusedBefore.get(element)?.focus();
+    }
+  };
+  Object.assign(HTMLDialogElement.prototype, {
+    returnValue: "",
+    showModal() {
+      this.open = true;
+      enter(this, () => [...this.querySelectorAll("a[href], button, input:not([type=hidden]), select, textarea")].find(isShown));
+    },
+    close(value = this.returnValue) {
+      if (this.open) {
+        Object.assign(this, { open: false, returnValue: value });
+        leave(this);
+        window.setTimeout(() => this.dispatchEvent(new Event("close")));
+      }
+    },
+  });
+  Object.assign(HTMLElement.prototype, {
+    togglePopover(isOpen = !this.hasAttribute("data-top-layer")) {
+      if (isOpen !== this.hasAttribute("data-top-layer")) {
+        const tell = (type) => this.dispatchEvent(Object.assign(new Event(type), { newState: isOpen ? "open" : "closed" }));
+        tell("beforetoggle");
+        (isOpen ? enter : leave)(this);
+        window.setTimeout(() => tell("toggle"));
+      }
+    },
+    showPopover() {
+      this.togglePopover(true);
+    },
+    hidePopover() {
+      this.togglePopover(false);
+    },
+  });
+  define(HTMLElement.prototype, "popoverTargetElement", function () {
+    return document.getElementById(this.getAttribute("popovertarget"));
+  });
+  const known = (selector) => selector.replaceAll(":popover-open", "[popover][data-top-layer]").replaceAll(":modal", "dialog[data-top-layer]");
+  for (const [{ prototype }, name] of [[Document, "querySelector"], [Element, "querySelector"], [Element, "closest"], [Element, "matches"]]) {
+    const original = prototype[name];
+    prototype[name] = function (selector) {
+      return original.call(this, known(selector));
+    };
+  }
+}
+
+function addProperties(window) {
+  const { Blob, Element, HTMLElement, document } = window;
+  const reflect = (name, attribute) =>
+    define(
+      Element.prototype,
+      name,
+      function () {
+        return this.getAttribute(attribute);
+      },
+      function (value) {
+        return value === null || value === undefined ? this.removeAttribute(attribute) : this.setAttribute(attribute, value);
+      },
+    );
+  ARIA.forEach((name) => reflect(`aria${name}`, `aria-${name.toLowerCase()}`));
+  reflect("contentEditable", "contenteditable");
+  reflect("popover", "popover");
+  reflect("role", "role");
+  define(HTMLElement.prototype, "innerText", function () {
+    return this.textContent;
+  });
+  define(HTMLElement.prototype, "isContentEditable", function () {
+    return this.closest("[contenteditable]")?.contentEditable === "true";
+  });
+  Blob.prototype.arrayBuffer = async function () {
+    return window.Uint8Array.from(bytesOf(this)).buffer;
+  };
+  // jsdom reports the errors of listeners only if their target has a document.
+  window.EventTarget = class extends window.EventTarget {
+    constructor() {
+      super();
+      implForWrapper(this)._ownerDocument = implForWrapper(document);
+    }
+  };
+  window.reportError = (error) => window.console.error(error);
+  document.execCommand = () => false;
+  document.hasFocus = () => true;
+  window.performance.getEntriesByType = () => [];
+  window.CSS = { escape: (text) => text.replace(/^\d|[^\w-]/gu, (sign) => `\\${sign.codePointAt(0).toString(16)} `), supports: () => false };
+  window.URL.createObjectURL = (blob) => `data:${blob.type};base64,${bytesOf(blob).toString("base64")}`;
+  window.URL.revokeObjectURL = () => {};
+  window.navigator.locks = { request: async (...parts) => parts.at(-1)({}) };
+  Object.assign(window, { Response, TextDecoder, TextEncoder, isSecureContext: true, structuredClone });
+  window.crypto.subtle = webcrypto.subtle;
+}
+
+/** Server-sent events, without the automatic reconnection, which our scripts do not use. */
+function addEventSource(window) {
+  window.EventSource = class extends window.EventTarget {
+    static OPEN = 1;
+    readyState = 0;
+    #running = new window.AbortController();
+
+    constructor(url) {
+      super();
+      this.#read(url).catch(() => {}).then(() => this.#running.signal.aborted || this.#change(2, this.onerror));
+    }
+
+    close() {
+      this.#running.abort();
+    }
+
+    #change(state, listener) {
+      this.readyState = state;
+      listener();
+    }
+
+    async #read(url) {
+      const response = await window.fetch(url, { headers: { accept: "text/event-stream" }, signal: this.#running.signal });
+      if (!response.ok) {
+        return;
+      }
+      this.#change(1, this.onopen);
+      const decoder = new TextDecoder();
+      let [rest, lastEventId] = ["", ""];
+      for await (const chunk of response.body) {
+        const events = (rest + decoder.decode(chunk, { stream: true })).split("\n\n");
+        rest = events.pop();
+        for (const text of events) {
+          const field = (name) => new RegExp(`^${name}: ?(.*)`, "m").exec(text)?.[1];
+          lastEventId = field("id") ?? lastEventId;
+          if (window.document && !this.#running.signal.aborted && field("event")) {
+            this.dispatchEvent(new window.MessageEvent(field("event"), { data: field("data"), lastEventId }));
+          }
+        }
+      }
+    }
+  };
+}
+
+/** Let the window use these Maps as its storages. `others()` returns the windows that get its events. */
+export function shareStorage(window, local, session, others) {
+  implForWrapper(window.localStorage)._items = local;
+  implForWrapper(window.sessionStorage)._items = session;
+  define(window._currentOriginData, "windowsInSameOrigin", others);
+}
+
+export function completeWindow(window) {
+  window.eval(NEWER_JAVASCRIPT);
+  [addLayout, addTopLayer, addProperties, addEventSource].forEach((add) => add(window));
+}

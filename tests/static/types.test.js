@@ -1,0 +1,36 @@
+// The check of types, `npm run types`.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const SCRIPTS = {
+  "right.js": `
+    import { EditorView } from "../vendor/editor/libraries.mjs";
+    import { request } from "./http.js";
+    import { tr } from "./i18n.js";
+    import { act, showNotice } from "./notice.js";
+    /** @param {string} text */
+    export const send = (text) => request("/", { method: "POST", body: text, isRepeatable: EditorView });
+    act({ apply() {}, revert() {}, send: () => send(tr("Text")) });
+    showNotice("Text");`,
+  "untyped.js": "export const twice = (number) => 2 * number;",
+  "chat/wrong.js": 'import { send } from "../right.js";\nsend(1);',
+};
+
+test("new scripts need right types, and can import the exempt ones and the libraries", (t) => {
+  const root = mkdtempSync(join(tmpdir(), "penncloud-scripts-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  cpSync(join(ROOT, "static/js"), join(root, "static/js"), { recursive: true });
+  for (const [name, text] of Object.entries(SCRIPTS)) {
+    writeFileSync(join(root, "static/js", name), text);
+  }
+  const { status, stdout } = spawnSync(process.execPath, [join(ROOT, "scripts/check-types.js"), root], { encoding: "utf8" });
+  assert.deepEqual(stdout.match(/^\S+(?=\(\d)/gm), ["static/js/chat/wrong.js", "static/js/untyped.js"], stdout);
+  assert.notEqual(status, 0);
+});
