@@ -10,11 +10,12 @@ from pathlib import Path
 
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import Visitor
+from tests.journeys.browser import Visitor, wait_for
 from tests.journeys.journey import Journey
+from tests.journeys.relay import LosingRelay
 from tests.journeys.shared import VisitedCluster
 from tests.long import IS_LONG
-from tests.waiting import PATIENCE_S
+from tests.waiting import PATIENCE_S, wait_until
 
 # Errors that a browser logs when a server does not respond.
 _CONNECTION_ERRORS = (
@@ -24,49 +25,49 @@ _CONNECTION_ERRORS = (
     "Failed to fetch",
     "net::ERR",
 )
-_FILE_BYTES = 200_000_000 if IS_LONG else 100_000_000
+_FILE_BYTES = 200_000_000 if IS_LONG else 24_000_000
 _CHUNK_BYTES = 1_000_000
 _HAS_SENT_A_PART = """() => {
   const bar = document.querySelector("[data-uploads] progress");
   return bar !== null && bar.value > bar.max / 10;
 }"""
-_FULL_SPEED = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
-# Bytes per second at which the upload takes long enough to stop a server meanwhile.
-_UPLOAD_SPEED = _FILE_BYTES // 20
+# The frontend dies after so many. It stores an upload in parts of 16 MiB.
+_RECEIVED_BYTES = 20_000_000
 _UPLOAD_TIMEOUT_MS = 120_000
 
 
 class ProxyJourney(Journey):
     def test_frontend_dies(self) -> None:
         """An upload, an open page and a new page continue at the same address, without a new login."""
-        visitor = self.new_user("vera")
+        relay = self.enterContext(LosingRelay(self.cluster.document.lb[0].port, _RECEIVED_BYTES))
+        visitor = self.new_user("vera", relay.url)
         cookies = {cookie["name"]: cookie["value"] for cookie in visitor.context.cookies()}
         with visitor.ignoring("status of 50", *_CONNECTION_ERRORS):
             chat = visitor.context.new_page()
-            chat.goto(self.cluster.url + "chat")
+            chat.goto(relay.url + "chat")
             chat.get_by_label("Message", exact=True).fill("half a sentence")
             files = visitor.page
-            files.goto(self.cluster.url + "files/")
-            network = visitor.context.new_cdp_session(files)
-            network.send(
-                "Network.emulateNetworkConditions",
-                {**_FULL_SPEED, "uploadThroughput": _UPLOAD_SPEED},
-            )
+            files.goto(relay.url + "files/")
             uploads: list[str] = []
             files.on("request", lambda request: uploads.append(f"{request.method} {request.url}"))
             digest = self.start_upload(files, "large.bin")
             expect(files.locator("[data-uploads-title]")).to_contain_text("Uploading")
+            wait_for(files, lambda: relay.is_losing, "a part of the file")
+            self.addCleanup(self.wait_until_live, cookies["penncloud_frontend"])
             self.cluster.kill(cookies["penncloud_frontend"])
-            network.send("Network.emulateNetworkConditions", _FULL_SPEED)
             account = visitor.context.new_page()
-            account.goto(self.cluster.url + "account")
+            account.goto(relay.url + "account")
             expect(account.get_by_role("button", name="Account of")).to_be_visible()
             expect(chat.get_by_label("Message", exact=True)).to_have_value("half a sentence")
             chat.get_by_label("Message", exact=True).press("Enter")
             expect(chat.locator(".message[data-id]", has_text="half a sentence")).to_be_visible()
             self.check_upload(visitor, files, "large.bin", digest)
             # It was not sent again from the beginning.
-            self.assertEqual(uploads.count(f"POST {self.cluster.url}files/tus"), 1)
+            self.assertEqual(uploads.count(f"POST {relay.url}files/tus"), 1)
+
+    def wait_until_live(self, server: str) -> None:
+        """The next test may use this frontend."""
+        wait_until(lambda: self.cluster.is_listening(server), f"{server} is down", PATIENCE_S)
 
     def start_upload(self, page: Page, name: str) -> str:
         """Upload a large file. Return its digest when a part of it has been sent."""

@@ -8,38 +8,36 @@ from pathlib import Path
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.journey import Journey
+from tests.journeys.relay import LosingRelay
 
-_SIZE = 60_000_000
+# Files from 16 MiB on can be continued.
+_SIZE = 18_000_000
 _HAS_SENT_A_THIRD = """() => {
   const bar = document.querySelector("[data-uploads] progress");
   return bar !== null && bar.value > bar.max / 3;
 }"""
-# Bytes per second.
-_SLOW = 8_000_000
 
 
 class LargeUploadJourney(Journey):
     def setUp(self) -> None:
         super().setUp()
+        port = self.cluster.document.lb[0].port
+        self.relay = self.enterContext(LosingRelay(port, _SIZE // 3))
         # The tests share a cluster, so each needs a user of its own.
-        self.visitor = self.new_user(f"ursula{self._testMethodName.rpartition('_')[2]}")
+        self.visitor = self.new_user(
+            f"ursula{self._testMethodName.rpartition('_')[2]}", self.relay.url
+        )
         self.page = self.visitor.page
-        self.page.goto(self.cluster.url + "files/")
+        self.page.goto(self.relay.url + "files/")
         directory = Path(self.mktemp())
         directory.mkdir()
         self.path = directory / "large.bin"
         self.path.write_bytes(os.urandom(_SIZE))
         self.addCleanup(self.path.unlink)
-        self.network = self.visitor.context.new_cdp_session(self.page)
         self.requests: list[str] = []
         self.page.on("request", lambda request: self.requests.append(request.method))
-
-    def set_speed(self, upload: int) -> None:
-        conditions = {"offline": False, "latency": 0, "downloadThroughput": -1}
-        self.network.send(
-            "Network.emulateNetworkConditions", {**conditions, "uploadThroughput": upload}
-        )
 
     def choose_file(self) -> None:
         with self.page.expect_file_chooser() as chooser:
@@ -48,14 +46,14 @@ class LargeUploadJourney(Journey):
 
     def start(self) -> None:
         """Upload a third of the file."""
-        self.set_speed(_SLOW)
         self.choose_file()
         self.page.wait_for_function(_HAS_SENT_A_THIRD)
+        wait_for(self.page, lambda: self.relay.is_losing, "a third of the file")
 
     def check_file(self) -> None:
         """The file is complete, and no part of it was sent with a second upload."""
         row = self.page.locator('tr[data-name="large.bin"]:visible')
-        expect(row).to_be_visible(timeout=60_000)
+        expect(row).to_be_visible()
         self.assertEqual(self.requests.count("POST"), 1)
         row.hover()
         with self.page.expect_download() as download:
@@ -68,7 +66,6 @@ class LargeUploadJourney(Journey):
         self.page.get_by_role("button", name="Pause large.bin").click()
         expect(self.page.locator("[data-uploads-title]")).to_have_text("0 uploaded, 1 paused")
         self.check_page(self.visitor)
-        self.set_speed(-1)
         self.page.get_by_role("button", name="Resume large.bin").click()
         self.check_file()
 
@@ -77,7 +74,6 @@ class LargeUploadJourney(Journey):
         self.start()
         self.page.on("dialog", lambda dialog: dialog.accept())
         self.page.reload()
-        self.set_speed(-1)
         self.choose_file()
         self.check_file()
         self.assertIn("HEAD", self.requests)

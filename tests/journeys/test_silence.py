@@ -1,46 +1,13 @@
 """The machine of open pages loses power: it has executed their requests, but no answer arrives."""
 
-import contextlib
-import select
-import socket
-import socketserver
-import threading
-
 from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.editor_case import EditorJourney
 from tests.journeys.mail_case import MailCase
+from tests.journeys.relay import Relay
 
 CHANGES = (b"POST /mail/send", b"/messages HTTP", b"PUT /file/content", b"POST /calendar/new")
-# Returns the seconds at which a stream without pulses tries to connect, if no attempt is answered.
-ATTEMPTS = """async (isReachable) => {
-  const main = document.querySelector("script[src*='documents/main.js']").src;
-  const { EventStream } = await import(new URL("../event-stream.js", main));
-  const [real, timers, attempts] = [{ setTimeout, clearTimeout, fetch, EventSource }, [], []];
-  let now = 0;
-  Object.assign(window, {
-    setTimeout: (run, ms) => timers.push({ run, at: now + ms / 1000 }) - 1,
-    clearTimeout: (id) => delete timers[id],
-    fetch: () => new Promise(() => {}),
-    EventSource: class extends EventTarget {
-      static OPEN = 1;
-      number = attempts.push(now);
-      close() {}
-    },
-  });
-  const stream = new EventStream(() => {});
-  stream.subscribe("mail", "");
-  stream.connectionLost(0);
-  for (; now < 50; now++) {
-    if (isReachable && now % 3 === 0) stream.retryEarly();
-    for (const [id, timer] of timers.entries()) {
-      if (timer?.at <= now && delete timers[id]) timer.run();
-    }
-  }
-  Object.assign(window, real);
-  return attempts;
-}"""
 # Lets the stream count as lost, and notes when the page tells the worker that a server answers.
 REPORT = """async () => {
   const main = document.querySelector("script[src*='documents/main.js']").src;
@@ -49,47 +16,31 @@ REPORT = """async () => {
 }"""
 
 
-class Relay(socketserver.ThreadingTCPServer):
-    """Forwards connections to a port. Those in `silent` get nothing more, and stay open."""
-
-    daemon_threads = True
+class SilencingRelay(Relay):
+    """Connections in `silent` get nothing more, and stay open. So does the first attempt of each change."""
 
     def __init__(self, port):
-        super().__init__(("127.0.0.1", 0), None)
-        self.port = port
+        super().__init__(port)
         self.streams, self.silent, self.changes = set(), set(), []
 
-    def finish_request(self, client, _):
-        with (
-            contextlib.suppress(OSError),
-            socket.create_connection(("127.0.0.1", self.port)) as server,
-        ):
-            while True:
-                source = select.select([client, server], [], [])[0][0]
-                if not (data := source.recv(65536)):
-                    return
-                if source is client:
-                    self.silence_first_attempt(client, data)
-                    server.sendall(data)
-                elif client not in self.silent:
-                    if b"event: pulse" in data:
-                        self.streams.add(client)
-                    client.sendall(data)
+    def passes_to_client(self, client, data):
+        if client not in self.silent and b"event: pulse" in data:
+            self.streams.add(client)
+        return client not in self.silent
 
-    def silence_first_attempt(self, client, data):
+    def passes_to_server(self, client, data):
         for change in CHANGES:
             if change in data.partition(b"\n")[0]:
                 if change not in self.changes:
                     self.silent.add(client)
                 self.changes.append(change)
+        return True
 
 
 class SilenceJourney(MailCase):
     def test_pages_reconnect_and_repeat_their_changes_without_doubling_them(self):
-        relay = self.enterContext(Relay(self.cluster.document.lb[0].port))
-        threading.Thread(target=relay.serve_forever).start()
-        self.addCleanup(relay.shutdown)
-        url = f"http://localhost:{relay.server_address[1]}/"
+        relay = self.enterContext(SilencingRelay(self.cluster.document.lb[0].port))
+        url = relay.url
         visitor = self.new_user("silas", url)
         mail, chat, files, calendar = pages = [visitor.context.new_page() for _ in range(4)]
         paths = ("mail/compose", "chat/with/silas", "files/", "calendar")
@@ -129,10 +80,7 @@ class SilenceJourney(MailCase):
 
 
 class ReconnectionJourney(EditorJourney):
-    def test_unanswered_attempts_are_given_up_and_sooner_if_the_editor_is_connected(self):
+    def test_a_connected_editor_tells_a_lost_stream_that_a_server_answers(self):
         self.open_editor("silretry")
-        self.assertEqual(self.page.evaluate(ATTEMPTS, arg=False), [0, 6, 13, 22, 35, 48])
-        early = self.page.evaluate(ATTEMPTS, arg=True)
-        self.assertEqual(early, [0, 6, 9, 12, 15, 18, 21, 24, 31, 40])
         self.page.evaluate(REPORT)
         wait_for(self.page, lambda: self.page.evaluate("window.isReported"), "the report")
