@@ -21,13 +21,13 @@ class PseudoLanguageTests(Journey):
     def test_pages_are_translated_and_mirrored_and_their_texts_fit(self):
         # One test, because each process that runs a part would have to start a cloud with samples.
         url, found = self.cluster.frontend_url(1), {}
+        visitor = self.new_visitor("tourist", locale=PSEUDO, timezone_id="UTC")
         for area, stops in AREAS.items():
-            visitor = self.new_visitor(area, locale=PSEUDO, timezone_id="UTC")
             log_in(visitor, url, area)
             for name in visit(visitor.page, url, stops):
                 for fault in faults_of(visitor.page):
                     found.setdefault(fault, name)
-            visitor.close()
+            visitor.page.goto("about:blank")  # An open page would notice the change of the login.
         if found:
             self.fail("".join(f"\n{name}: {fault}" for fault, name in found.items()))
 

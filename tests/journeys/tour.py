@@ -108,13 +108,17 @@ AREAS: Final = {
 _SETTLE: Final = (
     "() => new Promise(requestAnimationFrame).then(() => document.fonts.ready).then(() => {})"
 )
-# The menu of a message cannot open without one, so it has its own stop.
-_LAYERS: Final = "dialog, [popover]:not(#message-menu), details:has(> .menu)"
-# Nothing for a layer that is empty, or is a part of the page at this size.
-_LABEL: Final = """(layer) => layer.textContent.trim()
-  && (layer.matches("details") || !layer.checkVisibility())
-  && (layer.id || layer.getAttribute("aria-labelledby") || layer.className)"""
-_TOGGLE: Final = """(layer, isOpen) => {
+# Returns the labels of the layers, in the order of `layers`. The label is empty for a layer that is empty, or
+# is a part of the page at this size. The menu of a message cannot open without one, so it has its own stop.
+_LABELS: Final = """() => {
+  const selector = "dialog, [popover]:not(#message-menu), details:has(> .menu)";
+  window.layers = [...document.querySelectorAll(selector)];
+  return layers.map((layer) => layer.textContent.trim()
+    && (layer.matches("details") || !layer.checkVisibility())
+    && (layer.id || layer.getAttribute("aria-labelledby") || layer.className));
+}"""
+_TOGGLE: Final = """([index, isOpen]) => {
+  const layer = layers[index];
   if (!layer.isConnected) return;
   if (layer.popover) layer.togglePopover(isOpen);
   else if (layer.matches("details")) layer.open = isOpen;
@@ -124,6 +128,7 @@ _TOGGLE: Final = """(layer, isOpen) => {
 
 
 def log_in(visitor: Visitor, url: str, area: str) -> None:
+    visitor.context.clear_cookies()
     if area != "guest":
         name, password = ("admin", ADMIN_PASSWORD) if area == "admin" else ("ada", PASSWORD)
         user = User(f"{url}/", name, timeout_s=PATIENCE_S)
@@ -139,19 +144,21 @@ def visit(page: Page, url: str, stops: Iterable[Stop]) -> Iterator[str]:
     sizes = [("desktop", DESKTOP), ("phone", PHONE)]
     for stop in stops:
         for device, (width, height) in sizes:
-            page.set_viewport_size({"width": width, "height": height})
+            if page.viewport_size != (size := {"width": width, "height": height}):
+                page.set_viewport_size(size)
             # Scripts place what a click opens for the present size.
             if device == sizes[0][0] or stop.clicks:
                 _open(page, url, stop)
             page.evaluate(_SETTLE)
             name = f"{device} {stop.path} {' '.join(stop.links + stop.clicks)}".strip()
             yield name
-            for layer in () if stop.clicks else page.query_selector_all(_LAYERS):
-                if (label := layer.evaluate(_LABEL)) and device + label not in seen:
+            # Without handles of elements, for which Playwright would load a large script into each page.
+            for index, label in enumerate(() if stop.clicks else page.evaluate(_LABELS)):
+                if label and device + label not in seen:
                     seen.add(device + label)
-                    layer.evaluate(_TOGGLE, True)
+                    page.evaluate(_TOGGLE, [index, True])
                     yield f"{name} {label}"
-                    layer.evaluate(_TOGGLE, False)
+                    page.evaluate(_TOGGLE, [index, False])
         sizes.reverse()  # saves one change of size
 
 
