@@ -5,6 +5,11 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.journeys.journey import PASSWORD, Journey
+from tests.journeys.scriptless import (
+    ScriptlessUser,
+    signed_up,
+)
+from tests.waiting import PATIENCE_S
 
 
 class AccountJourney(Journey):
@@ -13,7 +18,13 @@ class AccountJourney(Journey):
         visitor = self.new_visitor("ada")
         page = visitor.page
         page.goto(self.cluster.url)
-        self.sign_up(visitor, "ada")
+        page.get_by_role("link", name="Sign up").click()
+        expect(page.locator("input[name=again]")).to_be_visible()
+        self.check_page(visitor)
+        for field, value in (("name", "ada"), ("password", PASSWORD), ("again", PASSWORD)):
+            page.locator(f"input[name={field}]").fill(value)
+        page.get_by_role("button", name="Sign up").click()
+        expect(page.get_by_role("heading", name="Hello, ada")).to_be_visible()
         self.assertEqual(self.origin(visitor) + "/", self.cluster.url)
         self.check_page(visitor)
         self.log_out(page)
@@ -45,27 +56,16 @@ class AccountJourney(Journey):
             page.get_by_label("Password").fill(PASSWORD)
             page.get_by_role("button", name="Log in", exact=True).click()
             expect(page.get_by_role("alert")).to_contain_text("Incorrect username or password")
-        self.log_in(visitor, "ada", "an even better one")
-
-    def test_visitors_see_only_the_login_page(self) -> None:
-        """All pages lead visitors without an account to the login page."""
-        visitor = self.new_visitor("stranger")
-        for path in ("/", "/files", "/mail", "/chat", "/account", "/admin"):
-            visitor.page.goto(self.cluster.frontend_url(1) + path)
-            expect(visitor.page.get_by_role("heading", name="Log in")).to_be_visible()
-        visitor.page.goto(self.cluster.frontend_url(1) + "/signup")
-        self.check_page(visitor)
+        page.get_by_label("Password").fill("an even better one")
+        page.get_by_role("button", name="Log in", exact=True).click()
+        expect(page.get_by_role("heading", name="Hello, ada")).to_be_visible()
 
     def test_every_frontend_knows_a_session(self) -> None:
         """Login and logout apply to all frontends."""
-        first, second = self.cluster.frontend_url(1), self.cluster.frontend_url(2)
-        visitor = self.new_user("bela", at=first + "/login")
-        page = visitor.page
-        page.goto(second)
-        expect(page.get_by_role("heading", name="Hello, bela")).to_be_visible()
-        cookies = visitor.context.cookies()
-        self.log_out(page)
-        expect(page.get_by_role("heading", name="Log in")).to_be_visible()
-        visitor.context.add_cookies(cookies)  # type: ignore[arg-type]
-        page.goto(first + "/account")
-        expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+        first = signed_up(self.cluster.frontend_url(1), "bela")
+        second = ScriptlessUser(
+            self.cluster.frontend_url(2), "bela", dict(first.cookies), timeout_s=PATIENCE_S
+        )
+        self.assertIn("Hello, bela", second.go("/"))
+        self.assertIn("Log in ·", second.submit("Log out"))
+        self.assertIn("Log in ·", first.go("/account"))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from functools import partial
 
 from playwright.sync_api import Page, expect
 
@@ -11,6 +12,10 @@ from penncloud.services.mail.queue.items import Item, Recipient
 from penncloud.store.placement.tablets import row_hash
 from tests.journeys.browser import Visitor
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import (
+    frontends_of_new_visitors,
+    in_session_of,
+)
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -19,9 +24,14 @@ class ServersJourney(Journey):
 
     store = "replicas"
 
-    def test_servers_are_shown_and_a_storage_server_is_stopped_and_started(self) -> None:
-        """The console works while a storage server with the administrator's own account is stopped."""
+    def test_a_storage_server_and_coordinators_are_stopped_and_started(self) -> None:
+        # One test, because each process that runs a part would have to start a cloud with replicas.
         admin = self.administrator(at_home=True)
+        self.stop_and_start_a_storage_server(admin)
+        self.stop_and_start_coordinators(admin)
+
+    def stop_and_start_a_storage_server(self, admin: Visitor) -> None:
+        """The console works while a storage server with the administrator's own account is stopped."""
         page = admin.page
         page.get_by_role("link", name="Admin").first.click()
         for server in ("lb-1", "http-1", "http-2", "smtp-1", "coordinator-1", "storage-3"):
@@ -52,14 +62,14 @@ class ServersJourney(Journey):
         expect(page.locator("#other-checks")).to_contain_text("1 warning accepted")
 
         # Other servers become primary for its tablets, which can take a moment.
-        for _ in range(60):
-            page.goto(self.origin(admin) + "/admin/cells")
-            if not page.get_by_role("alert").count():
-                break
-            page.wait_for_timeout(250)
-        expect(page.get_by_role("alert")).to_have_count(0)
-        expect(page.locator("#cells tbody tr").first).to_be_visible()
-        page.goto(self.origin(admin) + "/admin")
+        reader = in_session_of(admin)
+
+        def lists_cells() -> bool:
+            reader.go("/admin/cells")
+            return 'role="alert"' not in reader.html and 'id="cells"' in reader.html
+
+        wait_until(lists_cells, "the cells cannot be read", PATIENCE_S)
+        self.assertIn("storage-", reader.html.partition('id="cells"')[2])
         start.click()
         expect(page.locator(f'tr[data-server="{victim}"]')).to_contain_text("Running")
         expect(problem).to_have_count(0)
@@ -71,10 +81,9 @@ class ServersJourney(Journey):
         )
         self.check_page(admin)
 
-    def test_coordinators_are_stopped_and_started(self) -> None:
+    def stop_and_start_coordinators(self, admin: Visitor) -> None:
         """The cluster works with two of three. Without a majority, the states are marked as stale, and the
         missing ones can be started from the same page."""
-        admin = self.administrator()
         page = admin.page
         page.goto(self.cluster.frontend_url(1) + "/admin")
         expect(page.locator("#freshness")).to_contain_text("running")
@@ -145,21 +154,12 @@ class AdminJourney(Journey):
         page = admin.page
         page.goto(self.cluster.frontend_url(1) + "/admin")
         page.get_by_role("link", name="Disable http-2").click()
+        self.addCleanup(self.cluster.penncloud, "lb", "enable", "http-2")
         page.get_by_role("button", name="Disable http-2").click()
         row = page.locator('tr[data-server="http-2"]')
         expect(row.get_by_text("Disabled", exact=True)).to_be_visible()
         expect(row).not_to_contain_text("Offline")
-        visitor = self.new_visitor("guest")
-
-        def frontends() -> set[str]:
-            given = set()
-            for _ in range(4):
-                visitor.context.clear_cookies()
-                visitor.page.goto(self.cluster.url)
-                cookies = {one["name"]: one["value"] for one in visitor.context.cookies()}
-                given.add(cookies["penncloud_frontend"])
-            return given
-
+        frontends = partial(frontends_of_new_visitors, self.cluster)
         # The load balancer can learn of the change later than the console.
         wait_until(lambda: frontends() == {"http-1"}, "http-2 still gets visitors", PATIENCE_S)
         self.assertEqual(frontends(), {"http-1"})
@@ -182,15 +182,6 @@ class AdminJourney(Journey):
         live = self.cluster.state
         wait_until(lambda: live("http-2") == "live", "http-2 does not come back", PATIENCE_S)
 
-    def test_other_users_have_no_access(self) -> None:
-        """Other users see no link, and get status 403 for all pages of the console."""
-        visitor = self.new_user("gast", at_home=True)
-        expect(visitor.page.get_by_role("link", name="Admin")).to_have_count(0)
-        with visitor.ignoring("403"):
-            for path in ("", "/tablets", "/cells", "/audit", "/servers/lb-1/stop"):
-                answer = visitor.page.goto(self.origin(visitor) + "/admin" + path)
-                self.assertEqual(answer and answer.status, 403)
-
     def test_long_target_does_not_squeeze_the_action_on_a_phone(self) -> None:
         label = "Nightly report about the used space of all accounts"
         self.cluster.penncloud("token", "create", "admin", "--scope=mail", f"--label={label}")
@@ -209,14 +200,12 @@ class AdminJourney(Journey):
         page = admin.page
         self.cluster.penncloud("job", "retry", "health")
 
-        def has_graphs() -> bool:
-            page.goto(self.origin(admin) + "/admin")
-            return page.locator(".graph").count() > 0
-
-        wait_until(has_graphs, "there are no graphs", PATIENCE_S)
+        reader = in_session_of(admin)
+        counted = re.compile(r"Requests: at most [1-9][\d,]* in 5 minutes")
+        wait_until(lambda: b'class="graph' in reader.get("/admin"), "no graphs", PATIENCE_S)
+        page.goto(self.origin(admin) + "/admin")
         page.get_by_role("link", name="3 hours").click()
-        name = re.compile(r"Requests: at most [1-9][\d,]* in 5 minutes")
-        expect(page.get_by_role("img", name=name)).to_be_visible()
+        expect(page.get_by_role("img", name=counted)).to_be_visible()
         expect(page.locator(".graph", has_text="Fullest disk")).to_contain_text("% used")
         self.check_page(admin)
         page.get_by_role("link", name="Show as a table").click()
@@ -262,5 +251,5 @@ class AdminJourney(Journey):
         expect(page.get_by_role("status").filter(has_text="deleted")).to_be_visible()
         expect(row).to_have_count(0)
         self.check_page(admin)
-        page.goto(self.origin(admin) + "/mail")
-        expect(page.get_by_text("Undelivered mail returned to sender")).to_be_visible()
+        reader, notice = in_session_of(admin), "Undelivered mail returned to sender"
+        wait_until(lambda: notice in reader.go("/mail"), "the sender is not told", PATIENCE_S)

@@ -10,8 +10,12 @@ from email.message import EmailMessage
 
 from playwright.sync_api import FilePayload, Page, Route, expect
 
-from tests.journeys.browser import wait_for
+from tests.journeys.browser import intercept, wait_for
+from tests.journeys.files_case import store_files
 from tests.journeys.mail_case import MailCase
+from tests.journeys.scriptless import (
+    in_session_of,
+)
 
 # Drops a file that the browser cannot read, for example because it was deleted meanwhile.
 _DROP_UNREADABLE = """() => {
@@ -74,18 +78,17 @@ class BadConnectionJourney(MailCase):
     def test_problems_with_files_are_shown(self) -> None:
         visitor = self.new_user("berta")
         page = visitor.page
+        store_files(in_session_of(visitor), {"Letters/": b""})
         page.goto(self.origin(visitor) + "/files/")
         page.evaluate(_DROP_UNREADABLE)
         expect(page.get_by_role("alert")).to_have_text("The file could not be read.")
-        page.get_by_role("button", name="New folder").click()
-        page.get_by_label("Name", exact=True).fill("Letters")
-        page.keyboard.press("Enter")
+        # The console can report the response later than the page.
+        self.enterContext(visitor.ignoring("status of 404"))
         other = visitor.context.new_page()
         other.goto(self.origin(visitor) + "/files/Letters")
         page.get_by_role("button", name="Delete Letters").click()
         expect(other.get_by_role("alert")).to_contain_text("has been deleted")
         expect(other.get_by_role("heading", name="Files")).to_be_visible()
-        visitor.problems.clear()  # The console has the response 404.
 
     def test_problems_with_mail_are_shown(self) -> None:
         """The page reports an attachment that cannot be saved, and text that cannot be converted."""
@@ -103,7 +106,7 @@ class BadConnectionJourney(MailCase):
         self.line(page, "Question").click()
         # The console can report a failed request later than the page.
         self.enterContext(visitor.ignoring("ERR_FAILED"))
-        page.route("**/save", lambda route: route.abort())
+        intercept(page, "**/save", lambda route: route.abort())
         page.get_by_role("button", name="Save a.txt to Files").click()
         page.get_by_role("button", name="Save here").click()
         expect(page.locator("#notices")).to_contain_text("The server cannot be reached.")
@@ -113,7 +116,7 @@ class BadConnectionJourney(MailCase):
         page.get_by_role("link", name="Edit recipients").click()
         expect(page.get_by_label("To", exact=True)).to_be_editable()
         expect(text).to_contain_text("Yes")
-        page.route("**/mail/convert", lambda route: route.abort())
+        intercept(page, "**/mail/convert", lambda route: route.abort())
         page.get_by_role("button", name="Plain text").click()
         expect(page.get_by_role("alert").first).to_have_text("The server cannot be reached.")
         page.unroute("**/mail/convert")

@@ -5,6 +5,9 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from penncloud.platform.i18n.catalogues import PSEUDO
+from tests.journeys.scriptless import (
+    in_session_of,
+)
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
 
 
@@ -12,7 +15,7 @@ class LanguageJourney(CalendarCase):
     def test_grid_and_keys_follow_the_locale_of_the_page(self):
         visitor = self.new_user("lena.locale")
         page = visitor.page
-        self.store(visitor, "Call", "DTSTART:20370304T100000", "DURATION:PT1H")
+        self.add(in_session_of(visitor), "Call", "DTSTART:20370304T100000", "DURATION:PT1H")
         page.set_extra_http_headers({"Accept-Language": "de"})
         page.goto(self.origin(visitor) + WEEK)
         expect(page.locator("#period")).to_contain_text("8. März 2037")

@@ -7,7 +7,12 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE, intercept, wait_for
-from tests.journeys.journey import Journey
+from tests.journeys.journey import ADMIN_PASSWORD, Journey
+from tests.journeys.scriptless import (
+    ScriptlessUser,
+    in_session_of,
+)
+from tests.waiting import PATIENCE_S
 
 WEEK = "/calendar?view=week&date=2037-03-04"
 # The titles that end within a letter or a line.
@@ -18,18 +23,15 @@ CUT_TITLES = """() => [...document.querySelectorAll(".ec-event .title")].filter(
 
 
 class CalendarCase(Journey):
-    def store(self, visitor, title, *lines, kind="VEVENT"):
-        """Import an event or a task."""
-        page = visitor.page
-        if "/calendar" not in page.url:
-            page.goto(self.origin(visitor) + WEEK)
+    def add(self, user, title, *lines, kind="VEVENT"):
+        """Import an event or a task. `user` is a ScriptlessUser."""
         inner = f"BEGIN:{kind}", f"UID:{title}", f"SUMMARY:{title}", *lines, f"END:{kind}"
         text = "\r\n".join(("BEGIN:VCALENDAR", "VERSION:2.0", *inner, "END:VCALENDAR", ""))
-        file = {"name": "a.ics", "mimeType": "text/calendar", "buffer": text.encode()}
-        csrf = page.locator("meta[name=csrf]").get_attribute("content")
-        fields = {"csrf": csrf, "calendar": "default", "file": file}
-        answer = page.request.post(self.origin(visitor) + "/calendar/import", multipart=fields)
-        self.assertTrue(answer.ok)
+        user.go("/calendar/import")
+        user.submit("Import", calendar="default", file=text.encode())
+
+    def open_week(self, visitor):
+        visitor.page.goto(self.origin(visitor) + WEEK)
 
     def exported(self, visitor):
         return visitor.page.request.get(self.origin(visitor) + "/calendar/default/export").text()
@@ -44,23 +46,13 @@ class CalendarCase(Journey):
         return held
 
 
-class DetailsJourney(CalendarCase):
-    def test_the_time_in_another_zone_has_the_format_of_the_others(self):
-        visitor = self.new_user("tom.twelve")
-        self.store(visitor, "Call", "DTSTART;TZID=Asia/Tokyo:20370304T230000", "DURATION:PT1H")
-        visitor.page.goto(self.origin(visitor) + WEEK)
-        visitor.page.get_by_role("button", name="Call").click()
-        expect(visitor.page.locator(".facts dd").first).to_contain_text(
-            re.compile(r":00\s[AP]M\s+11:00\sPM in Asia/Tokyo")
-        )
-
-
 class MovingJourney(CalendarCase):
     def test_keys_act_on_what_is_chosen_and_the_place_is_kept(self):
         visitor = self.new_user("mona.moves")
         page, keys = visitor.page, visitor.page.keyboard
-        self.store(visitor, "Far", "DTSTART:20370318T100000", "DURATION:PT1H")
-        self.store(visitor, "Near", "DTSTART:20370304T100000", "DURATION:PT1H")
+        self.add(in_session_of(visitor), "Far", "DTSTART:20370318T100000", "DURATION:PT1H")
+        self.add(in_session_of(visitor), "Near", "DTSTART:20370304T100000", "DURATION:PT1H")
+        self.open_week(visitor)
         far, near = (page.get_by_role("button", name=x) for x in ("Far", "Near"))
         expect(near).to_be_visible()
         visitor.slow_down()
@@ -91,7 +83,8 @@ class MovingJourney(CalendarCase):
         visitor = self.new_user("ulla.undoes")
         page = visitor.page
         title = "Wednesday seminar on microbiology"
-        self.store(visitor, title, "DTSTART:20370304T100000", "DURATION:PT50M")
+        self.add(in_session_of(visitor), title, "DTSTART:20370304T100000", "DURATION:PT50M")
+        self.open_week(visitor)
         event = page.get_by_role("button", name=title)
         expect(event).to_be_visible()
         self.assertEqual(page.locator("article[role=button]").count(), 0)
@@ -145,7 +138,8 @@ class PlanningJourney(CalendarCase):
         visitor = self.new_user("tara.ticks")
         page = visitor.page
         weekly = "DTSTART;VALUE=DATE:20370304", "DUE;VALUE=DATE:20370304", "RRULE:FREQ=WEEKLY"
-        self.store(visitor, "Plants", *weekly, "X-APPLE-SORT-ORDER:7", kind="VTODO")
+        self.add(in_session_of(visitor), "Plants", *weekly, "X-APPLE-SORT-ORDER:7", kind="VTODO")
+        self.open_week(visitor)
         visitor.slow_down()
         page.keyboard.type("scMilk\nBread\n")
         titles = page.locator("#task-list li:visible .title")
@@ -166,34 +160,43 @@ class PlanningJourney(CalendarCase):
         expect(titles).to_have_count(3)
         self.assertIn("X-APPLE-SORT-ORDER:7", self.exported(visitor))
 
-    def test_a_long_title_from_right_to_left_keeps_its_beginning(self):
+    def test_times_of_other_zones_and_long_titles_from_right_to_left(self):
+        """The time has the format of the others, and the title keeps its beginning."""
         visitor = self.new_user("rivka.reads")
-        self.store(visitor, " ".join(["משימה ארוכה"] * 14), kind="VTODO")
-        visitor.page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        visitor.page.keyboard.press("s")
-        box = visitor.page.locator("#task-list .title").bounding_box()
+        page, user = visitor.page, in_session_of(visitor)
+        self.add(user, "Call", "DTSTART;TZID=Asia/Tokyo:20370304T230000", "DURATION:PT1H")
+        self.add(user, " ".join(["משימה ארוכה"] * 14), kind="VTODO")
+        self.open_week(visitor)
+        page.get_by_role("button", name="Call").click()
+        expect(page.locator(".facts dd").first).to_contain_text(
+            re.compile(r":00\s[AP]M\s+11:00\sPM in Asia/Tokyo")
+        )
+        page.keyboard.press("Escape")
+        expect(page.get_by_text("in Asia/Tokyo")).to_be_hidden()
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        page.keyboard.press("s")
+        box = wait_for(page, page.locator("#task-list .title").bounding_box, "the task")
         self.assertLess(box["x"] + box["width"], PHONE[0])
 
     def test_an_event_gets_a_free_time_a_reminder_a_room_and_a_file(self):
-        self.cluster.penncloud("settings", "--meeting-service", "meet.example.org")
-        self.addCleanup(self.cluster.penncloud, "settings", "--meeting-service", "none")
-        visitor, guest = self.new_user("pia.plans"), self.new_user("gus.guest")
+        # The frontend that changes the setting knows it at once. Others read it some seconds later.
+        url = self.cluster.frontend_url(1)
+        admin = ScriptlessUser(url, "admin", timeout_s=PATIENCE_S)
+        admin.log_in(ADMIN_PASSWORD)
+        admin.post_form("/admin/settings/meetings", {"meeting_service": "meet.example.org"})
+        self.addCleanup(admin.post_form, "/admin/settings/meetings", {"meeting_service": ""})
+        visitor, guest = self.new_user("pia.plans", url), self.new_user("gus.guest")
         page = visitor.page
-        self.store(guest, "Doctor", "DTSTART:20370303T120000Z", "DURATION:P2D")
+        self.add(in_session_of(guest), "Doctor", "DTSTART:20370303T120000Z", "DURATION:P2D")
+        self.open_week(guest)
         page.goto(self.origin(visitor) + "/calendar/preferences")
         page.get_by_label("Notify me").select_option("15")
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
         self.check_page(visitor)
-        headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content")}
-        upload = self.origin(visitor) + "/file/content?folder=root&name=agenda.txt&size=3"
-        self.assertTrue(page.request.put(upload, data="Tea", headers=headers).ok)
+        in_session_of(visitor).upload("agenda.txt", b"Tea")
 
-        def offers_a_call():
-            page.goto(self.origin(visitor) + "/calendar/new?start=2037-03-04T10:00")
-            return page.get_by_role("button", name="Add a video call").count()
-
-        wait_for(page, offers_a_call, "the frontend to read the setting")
+        page.goto(self.origin(visitor) + "/calendar/new?start=2037-03-04T10:00")
         page.get_by_label("Title").fill("Review")
         page.get_by_label("Attendees").fill("gus.guest,")
         expect(page.locator(".free-times .state")).to_have_text(["Free", "Busy"])

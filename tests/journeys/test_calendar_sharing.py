@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
+
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import (
+    signed_up,
+)
 
 
 class CalendarSharingJourney(Journey):
     def test_a_share_notifies_and_a_link_works_until_it_is_revoked(self) -> None:
-        shira, sheng = self.new_user("shira"), self.new_user("sheng")
+        shira, sheng = self.new_user("shira"), signed_up(self.cluster.url, "sheng")
         page = shira.page
         page.goto(self.origin(shira) + "/calendar/default/settings")
         page.get_by_role("link", name="Share", exact=True).click()
@@ -21,31 +26,29 @@ class CalendarSharingJourney(Journey):
         link = page.get_by_label("Page", exact=True).input_value()
         self.check_page(shira)
 
-        sheng.page.goto(self.origin(sheng) + "/notifications")
-        expect(sheng.page.get_by_text("shira has shared the calendar")).to_be_visible()
-        sheng.page.goto(link)
-        expect(sheng.page.get_by_role("heading", name="Calendar (shira)")).to_be_visible()
+        self.assertIn("shira has shared the calendar", sheng.go("/notifications"))
+        self.assertIn("Calendar (shira)", sheng.go(link))
         page.get_by_role("button", name="Revoke the link").click()
         expect(page.get_by_text("The link no longer works.")).to_be_visible()
-        self.assertEqual(sheng.context.request.get(link).status, 404)
+        self.assertEqual(page.request.get(link).status, 404)
 
     def test_a_manager_takes_over_the_link_of_a_removed_one(self) -> None:
-        moya, mirk = self.new_user("moya"), self.new_user("mirk")
+        moya, mirk = signed_up(self.cluster.url, "moya"), self.new_user("mirk")
         self.cluster.penncloud("group", "create", "moraine")
         self.cluster.penncloud("group", "add", "moraine", "moya", "mirk")
         self.cluster.penncloud(
             "group", "set", "moraine", "--calendar", "--managers", "moya", "mirk"
         )
         path = "/calendar/moraine~default/sharing"
-        moya.page.goto(self.origin(moya) + path)
-        moya.page.get_by_role("button", name="Create a link").click()
-        link = moya.page.get_by_label("Page", exact=True).input_value()
+        moya.go(path)
+        moya.submit("Create a link")
+        link = re.search(r'/public/calendars/[^"]+', moya.html)[0]
         self.cluster.penncloud("group", "remove", "moraine", "moya")
-        self.assertEqual(moya.context.request.get(link).status, 404)
+        self.assertEqual(moya.request("GET", link).status, 404)
 
         mirk.page.goto(self.origin(mirk) + path)
         expect(mirk.page.get_by_text("This link is suspended")).to_be_visible()
         self.check_page(mirk)
         mirk.page.get_by_role("button", name="Take over").click()
         expect(mirk.page.get_by_role("button", name="Save the link")).to_be_visible()
-        self.assertEqual(moya.context.request.get(link).status, 200)
+        self.assertEqual(moya.request("GET", link).status, 200)

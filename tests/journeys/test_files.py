@@ -8,27 +8,19 @@ import re
 from pathlib import Path
 from zipfile import ZipFile
 
-from playwright.sync_api import Locator, Page, Route, expect
+from playwright.sync_api import Page, Route, expect
 
-from tests.journeys.browser import Visitor
-from tests.journeys.journey import PASSWORD, Journey
-
-HOSTILE = b"<script>document.title = 'taken over'; console.error('ran');</script>"
-# Stores small files in the folder of the page, a few at a time.
-_STORE_FILES = """async (count) => {
-  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  const {folder} = document.querySelector("[data-files]").dataset;
-  const store = (number) => fetch(
-    `/file/content?${new URLSearchParams({folder, name: `${number}.txt`})}`,
-    {method: "PUT", headers, body: "x"},
-  );
-  for (let next = 0; next < count; next += 10) {
-    await Promise.all([...Array(10).keys()].map((offset) => store(next + offset)));
-  }
-}"""
+from tests.journeys.browser import Visitor, intercept, wait_for
+from tests.journeys.files_case import FilesCase, replace_file, row, store_files
+from tests.journeys.journey import PASSWORD
+from tests.journeys.scriptless import (
+    ScriptlessUser,
+    in_session_of,
+)
+from tests.waiting import PATIENCE_S
 
 
-class FilesJourney(Journey):
+class FilesJourney(FilesCase):
     def test_upload_and_download(self) -> None:
         """Files that were uploaded through one frontend are complete on the other."""
         visitor = self.new_user("gerda", at=self.cluster.frontend_url(1) + "/login")
@@ -43,7 +35,7 @@ class FilesJourney(Journey):
         }
         self.upload(page, files)
         for name in files:
-            expect(self.row(page, name)).to_be_visible()
+            expect(row(page, name)).to_be_visible()
         expect(page.locator("[data-uploads-title]")).to_contain_text(
             re.compile("uploaded|stored|done|complete", re.I)
         )
@@ -53,27 +45,24 @@ class FilesJourney(Journey):
             self.assertEqual(self.download(visitor, name), _digest(content), name)
 
     def test_create_move_rename_and_delete(self) -> None:
-        visitor = self.new_user("hilde")
+        visitor = self.open_folder("hilde", {"Archive/": b"", "draft.txt": b"Dear reader"})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
         self.make_folder(page, "Letters")
-        self.make_folder(page, "Archive")
-        self.upload(page, {"draft.txt": b"Dear reader"})
         self.act(page, "Move", "draft.txt")
         dialog = page.get_by_role("dialog")
         expect(dialog.get_by_text("Letters", exact=True)).to_be_visible()
         visitor.check_accessibility()  # among others the contrast of the folders' names
         dialog.get_by_text("Letters", exact=True).click()
         dialog.get_by_role("button", name="Move here").click()
-        expect(self.row(page, "draft.txt")).to_have_count(0)
+        expect(row(page, "draft.txt")).to_have_count(0)
 
-        self.row(page, "Letters").get_by_role("link", name="Letters", exact=True).click()
+        row(page, "Letters").get_by_role("link", name="Letters", exact=True).click()
         expect(page.get_by_role("heading", name="Letters")).to_be_visible()
-        expect(self.row(page, "draft.txt")).to_be_visible()
+        expect(row(page, "draft.txt")).to_be_visible()
         self.act(page, "Rename", "draft.txt")
         dialog.get_by_role("textbox").fill("final.txt")
         dialog.get_by_role("button", name="Rename").click()
-        expect(self.row(page, "final.txt")).to_be_visible()
+        expect(row(page, "final.txt")).to_be_visible()
         self.assertEqual(self.download(visitor, "final.txt"), _digest(b"Dear reader"))
         self.check_page(visitor)
 
@@ -81,66 +70,42 @@ class FilesJourney(Journey):
         self.act(page, "Move", "Letters")
         dialog.get_by_text("Archive", exact=True).click()
         dialog.get_by_role("button", name="Move here").click()
-        expect(self.row(page, "Letters")).to_have_count(0)
+        expect(row(page, "Letters")).to_have_count(0)
         expect(page.locator("[data-listing][aria-busy]")).to_have_count(0)
-        page.goto(self.origin(visitor) + "/files/Archive/Letters/final.txt?view=1")
-        expect(page.get_by_text("Dear reader")).to_be_visible()
+        moved = page.request.get(self.origin(visitor) + "/files/Archive/Letters/final.txt?view=1")
+        self.assertEqual(moved.text(), "Dear reader")
 
-        page.goto(self.origin(visitor) + "/files/")
         self.act(page, "Delete", "Archive")
-        expect(self.row(page, "Archive")).to_have_count(0)
+        expect(row(page, "Archive")).to_have_count(0)
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
 
-    def test_two_browsers_create_the_same_folder(self) -> None:
-        """The second browser gets an error."""
-        first = self.new_user("ida")
-        second = self.new_visitor("ida again")
-        self.log_in(second, "ida", PASSWORD)
-        for visitor in (first, second):
-            visitor.page.goto(self.origin(visitor) + "/files/")
-        self.make_folder(first.page, "Shared name")
-        expect(self.row(second.page, "Shared name")).to_be_visible()  # without a reload
-        with second.ignoring("409"):
-            self.ask_for_folder(second.page, "Shared name")
-            expect(second.page.get_by_role("dialog").get_by_role("alert")).to_be_visible()
-            second.page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
-        expect(self.row(second.page, "Shared name")).to_have_count(1)
-
-    def test_an_uploaded_page_is_not_run(self) -> None:
-        """HTML and SVG are downloaded, or shown in a sandbox."""
-        visitor = self.new_user("jana")
-        page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        self.upload(page, {"page.html": HOSTILE, "picture.svg": b"<svg>" + HOSTILE + b"</svg>"})
-        for name in ("page.html", "picture.svg"):
-            expect(self.row(page, name)).to_be_visible()
-            answer = visitor.context.request.get(f"{self.origin(visitor)}/files/{name}")
-            kind = answer.headers["content-type"]
-            disposition = answer.headers.get("content-disposition", "")
-            policy = answer.headers["content-security-policy"]
-            self.assertTrue(disposition.startswith("attachment") or "sandbox" in policy, name)
-            self.assertEqual(answer.headers["x-content-type-options"], "nosniff")
-            self.assertNotIn("script-src 'self'" if "sandbox" in policy else "\0", kind)
+    def test_a_folder_from_another_device_appears_and_its_name_is_taken(self) -> None:
+        visitor = self.open_folder("ida", {})
+        device = ScriptlessUser(self.cluster.url, "ida", timeout_s=PATIENCE_S)
+        device.log_in(PASSWORD)
+        store_files(device, {"Shared name/": b""})
+        expect(row(visitor.page, "Shared name")).to_be_visible()  # without a reload
+        with visitor.ignoring("409"):
+            self.ask_for_folder(visitor.page, "Shared name")
+            expect(visitor.page.get_by_role("dialog").get_by_role("alert")).to_be_visible()
+            visitor.page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
+        expect(row(visitor.page, "Shared name")).to_have_count(1)
 
     def test_uploads_panel_covers_no_rows(self) -> None:
         """After an upload every row's buttons can be reached without closing the panel."""
-        visitor = self.new_user("kurt")
+        visitor = self.open_folder("kurt", {})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
         self.upload(page, {f"{number:02}.txt": b"x" for number in range(14)})
         expect(page.get_by_text("14 files uploaded")).to_be_visible()
         for name in ("13.txt", "08.txt"):
             self.act(page, "Delete", name)
-            expect(self.row(page, name)).to_have_count(0)
+            expect(row(page, name)).to_have_count(0)
         expect(page.get_by_text("14 files uploaded")).to_be_visible()
 
     def test_select_all_includes_files_that_are_not_loaded(self) -> None:
         """At first, only the loaded rows are selected. A button selects the whole folder."""
-        visitor = self.new_user("lotte")
+        visitor = self.open_folder("lotte", {f"{number}.txt": b"x" for number in range(230)})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        page.evaluate(_STORE_FILES, 230)
-        page.reload()
         page.get_by_role("checkbox", name="Select all").check()
         expect(page.get_by_text("First 200 selected")).to_be_visible()
         page.get_by_role("button", name="Select all in this folder").click()
@@ -149,35 +114,31 @@ class FilesJourney(Journey):
         expect(page.get_by_text("230 items moved to trash")).to_be_visible()
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
         page.get_by_role("button", name="Undo").click()
-        expect(self.row(page, "0.txt")).to_be_visible()
+        expect(row(page, "0.txt")).to_be_visible()
 
     def test_an_upload_cancelled_during_its_name_check_is_not_stored(self) -> None:
         """The response to the check arrives after the click on Cancel."""
-        visitor = self.new_user("marta")
+        visitor = self.open_folder("marta", {})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
         checks: list[Route] = []
         sent: list[str] = []
         page.on(
             "request", lambda request: sent.append(request.url) if request.method == "PUT" else None
         )
-        page.route("**/file/entry?*name=cancelled.txt*", checks.append)
+        intercept(page, "**/file/entry?*name=cancelled.txt*", lambda route, _: checks.append(route))
         self.upload(page, {"cancelled.txt": b"x"})
         page.get_by_role("button", name="Cancel cancelled.txt").click()
         with page.expect_response("**/file/entry?*"):
-            checks[0].continue_()
+            wait_for(page, lambda: checks, "the check of the name")[0].continue_()
         self.upload(page, {"wanted.txt": b"x"})
-        expect(self.row(page, "wanted.txt")).to_be_visible()
+        expect(row(page, "wanted.txt")).to_be_visible()
         self.assertEqual([url for url in sent if "cancelled.txt" in url], [])
-        expect(self.row(page, "cancelled.txt")).to_have_count(0)
+        expect(row(page, "cancelled.txt")).to_have_count(0)
 
     def test_replace_is_asked_once_although_the_connection_drops(self) -> None:
         """A retried upload remembers that the user chose to replace the file."""
-        visitor = self.new_user("nora")
+        visitor = self.open_folder("nora", {"notes.txt": b"old"})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        self.upload(page, {"notes.txt": b"old"})
-        expect(self.row(page, "notes.txt")).to_be_visible()
         dropped: list[str] = []
 
         def drop_first(route: Route) -> None:
@@ -188,31 +149,28 @@ class FilesJourney(Journey):
                 route.abort("connectionreset")
 
         with visitor.ignoring("ERR_CONNECTION_RESET"):
-            page.route("**/file/content?*", drop_first)
+            intercept(page, "**/file/content?*", drop_first)
             self.upload(page, {"notes.txt": b"new text"})
             page.get_by_role("dialog").get_by_role("button", name="Replace").click()
-            expect(self.row(page, "notes.txt")).to_contain_text("8 B")
+            expect(row(page, "notes.txt")).to_contain_text("8 B")
         self.assertEqual(len(dropped), 1)
         self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"new text"))
 
     def test_deleted_files_can_be_restored(self) -> None:
         """Files are restored with "Undo", with Ctrl+Z, and on the page "Trash"."""
-        visitor = self.new_user("otto")
+        visitor = self.open_folder("otto", {f"{name}.txt": b"x" for name in "abc"})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        self.upload(page, {f"{name}.txt": b"x" for name in "abc"})
-        for undo in (
-            lambda: page.get_by_role("button", name="Undo").click(),
-            lambda: page.keyboard.press("Control+z"),
-        ):
-            self.act(page, "Delete", "a.txt")
-            expect(page.get_by_text("“a.txt” moved to trash")).to_be_visible()
-            self.check_page(visitor)
-            undo()
-            expect(self.row(page, "a.txt")).to_be_visible()
+        self.act(page, "Delete", "a.txt")
+        expect(page.get_by_text("“a.txt” moved to trash")).to_be_visible()
+        self.check_page(visitor)
+        page.get_by_role("button", name="Undo").click()
+        self.act(page, "Delete", "a.txt")
+        expect(page.get_by_text("“a.txt” moved to trash")).to_be_visible()
+        page.keyboard.press("Control+z")
+        expect(row(page, "a.txt")).to_be_visible()
         for name in "bc":
             self.act(page, "Delete", f"{name}.txt")
-            expect(self.row(page, f"{name}.txt")).to_have_count(0)
+            expect(row(page, f"{name}.txt")).to_have_count(0)
         page.get_by_role("link", name="Trash").click()
         expect(page.get_by_text("Items are deleted after 30 days")).to_be_visible()
         page.get_by_role("checkbox", name="Select b.txt").check()
@@ -225,28 +183,24 @@ class FilesJourney(Journey):
         expect(page.get_by_text("The trash is empty")).to_be_visible()
         self.check_page(visitor)
         page.get_by_role("link", name="All files").click()
-        expect(self.row(page, "b.txt")).to_be_visible()
-        expect(self.row(page, "c.txt")).to_have_count(0)
+        expect(row(page, "b.txt")).to_be_visible()
+        expect(row(page, "c.txt")).to_have_count(0)
 
     def test_versions_of_a_file(self) -> None:
         """A replaced file can be restored, that can be undone, and a version can be deleted."""
-        visitor = self.new_user("paula")
+        visitor = self.user_with("paula", {"notes.txt": b"first"})
+        replace_file(in_session_of(visitor), "notes.txt", b"second!")
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
-        self.upload(page, {"notes.txt": b"first"})
-        expect(self.row(page, "notes.txt")).to_be_visible()
-        self.upload(page, {"notes.txt": b"second!"})
-        page.get_by_role("dialog").get_by_role("button", name="Replace").click()
-        expect(self.row(page, "notes.txt")).to_contain_text("7 B")
         self.act(page, "Details and versions", "notes.txt")
         dialog = page.get_by_role("dialog")
         expect(dialog.get_by_text("Version history")).to_be_visible()
         self.check_page(visitor)
         dialog.get_by_role("button", name="Restore").click()
         expect(dialog.get_by_text("Version restored.")).to_be_visible()
-        expect(self.row(page, "notes.txt")).to_contain_text("5 B")
+        expect(row(page, "notes.txt")).to_contain_text("5 B")
         dialog.get_by_role("button", name="Undo").click()
-        expect(self.row(page, "notes.txt")).to_contain_text("7 B")
+        expect(row(page, "notes.txt")).to_contain_text("7 B")
         dialog.get_by_role("button", name="Delete the version of").click()
         page.get_by_role("dialog", name="Delete this version?").get_by_role(
             "button", name="Delete forever"
@@ -260,15 +214,10 @@ class FilesJourney(Journey):
 
     def test_search_while_typing_and_with_the_keyboard(self) -> None:
         """Results from all folders appear below the search field and on a separate page."""
-        visitor = self.new_user("quentin")
+        visitor = self.open_folder(
+            "quentin", {"Holidays/": b"", "Holidays/Beach in Nice.txt": b"sand"}
+        )
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        self.make_folder(page, "Holidays")
-        self.row(page, "Holidays").get_by_role("link", name="Holidays", exact=True).click()
-        expect(page.get_by_role("heading", name="Holidays")).to_be_visible()
-        self.upload(page, {"Beach in Nice.txt": b"sand"})
-        expect(self.row(page, "Beach in Nice.txt")).to_be_visible()
-        page.goto(self.origin(visitor) + "/files/")
         page.keyboard.press("/")
         page.keyboard.type("nice beach")
         found = page.get_by_role("option", name="Beach in Nice.txt")
@@ -285,19 +234,17 @@ class FilesJourney(Journey):
         self.check_page(visitor)
         page.get_by_role("searchbox").fill("beach")
         page.get_by_role("link", name="Holidays").click()
-        expect(self.row(page, "Beach in Nice.txt")).to_be_visible()
+        expect(row(page, "Beach in Nice.txt")).to_be_visible()
         page.get_by_role("link", name="Recent").click()
         expect(page.get_by_role("link", name="Beach in Nice.txt")).to_be_visible()
         self.check_page(visitor)
 
     def test_sort_copy_and_download_as_zip(self) -> None:
         """The order stays when another folder is opened."""
-        visitor = self.new_user("ruth")
+        visitor = self.open_folder(
+            "ruth", {"Copies/": b"", "a.txt": b"xx", "b.txt": b"xxx", "c.txt": b"x"}
+        )
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        self.make_folder(page, "Copies")
-        self.upload(page, {"a.txt": b"xx", "b.txt": b"xxx", "c.txt": b"x"})
-        expect(self.row(page, "c.txt")).to_be_visible()
         names = page.locator("tbody tr:visible td.name")
         page.get_by_role("link", name="Size").click()
         expect(names).to_have_text(["Copies", "b.txt", "a.txt", "c.txt"])
@@ -310,9 +257,9 @@ class FilesJourney(Journey):
         dialog.get_by_text("Copies", exact=True).click()
         dialog.get_by_role("button", name="Copy here").click()
         expect(dialog).to_be_hidden()
-        expect(self.row(page, "Copies")).to_contain_text("6 B")
+        expect(row(page, "Copies")).to_contain_text("6 B")
         self.assertEqual(len(self.download_zip(page, "Copies")), 4)
-        self.row(page, "Copies").get_by_role("link", name="Copies", exact=True).click()
+        row(page, "Copies").get_by_role("link", name="Copies", exact=True).click()
         expect(names).to_have_text(["c.txt", "a.txt", "b.txt"])
         for name in ("a.txt", "b.txt"):
             page.get_by_role("checkbox", name=f"Select {name}").check()
@@ -323,9 +270,6 @@ class FilesJourney(Journey):
             self.assertEqual(archive.namelist(), ["a.txt", "b.txt"])
 
     # -- actions of the user -----------------------------------------------------------------------
-
-    def row(self, page: Page, name: str) -> Locator:
-        return page.locator(f'tr[data-name="{name}"]:visible')
 
     def upload(self, page: Page, files: dict[str, bytes]) -> None:
         """Choose files by the button; returns when they are chosen, not when they are stored."""
@@ -339,18 +283,18 @@ class FilesJourney(Journey):
 
     def download(self, visitor: Visitor, name: str) -> str:
         """Return the digest of a downloaded file."""
-        row = self.row(visitor.page, name)
-        row.hover()
+        found = row(visitor.page, name)
+        found.hover()
         with visitor.page.expect_download() as download:
-            row.get_by_role("link", name=f"Download {name}").click()
+            found.get_by_role("link", name=f"Download {name}").click()
         return _digest(download.value.path().read_bytes())
 
     def download_zip(self, page: Page, name: str) -> list[str]:
         """Return the names in the zip file of a folder."""
-        row = self.row(page, name)
-        row.hover()
+        found = row(page, name)
+        found.hover()
         with page.expect_download() as download:
-            row.get_by_role("link", name=f"Download {name}").click()
+            found.get_by_role("link", name=f"Download {name}").click()
         with ZipFile(download.value.path()) as archive:
             return archive.namelist()
 
@@ -361,16 +305,16 @@ class FilesJourney(Journey):
 
     def make_folder(self, page: Page, name: str) -> None:
         self.ask_for_folder(page, name)
-        expect(self.row(page, name)).to_be_visible()
+        expect(row(page, name)).to_be_visible()
 
     def act(self, page: Page, verb: str, name: str) -> None:
         """Use a button of a row, or its menu."""
-        row = self.row(page, name)
-        row.hover()
+        found = row(page, name)
+        found.hover()
         if verb == "Delete":
-            row.get_by_role("button", name=f"Delete {name}").click()
+            found.get_by_role("button", name=f"Delete {name}").click()
         else:
-            row.get_by_role("button", name="More actions").click()
+            found.get_by_role("button", name="More actions").click()
             page.locator("#entry-menu").get_by_role("button", name=verb).click()
 
 

@@ -7,25 +7,8 @@ from pathlib import Path
 
 from playwright.sync_api import Locator, Page, Route, expect
 
-from tests.journeys.browser import PHONE, Visitor, intercept
-from tests.journeys.journey import Journey
-
-# A path with a slash at its end is a folder.
-CREATE = """async (paths) => {
-  const csrf = document.querySelector("meta[name=csrf]").content;
-  const headers = {"x-csrf-token": csrf, accept: "application/json"};
-  const ids = {"": "root"};
-  for (const path of paths) {
-    const [, above, name, isFolder] = path.match(/^(.*\\/)?([^/]+)(\\/)?$/);
-    const query = new URLSearchParams({folder: ids[above ?? ""], name});
-    const answer = await (isFolder
-      ? fetch("/file/folder", {method: "POST", headers, body: query})
-      : fetch(`/file/content?${query}`, {method: "PUT", headers, body: name}));
-    ids[path] = (await answer.json()).entry.id;
-  }
-}"""
-
-_OUTLINE = "(use) => { const box = use.getBBox(); return [box.width, box.height]; }"
+from tests.journeys.browser import intercept
+from tests.journeys.files_case import FilesCase
 
 _DROP = """(target) => {
   const dataTransfer = new DataTransfer();
@@ -46,17 +29,15 @@ def wait_for_server(page: Page) -> None:
     expect(page.locator("[data-listing][aria-busy]")).to_have_count(0)
 
 
-class MovingAroundJourney(Journey):
-    def user_with(self, name: str, *paths: str) -> Visitor:
-        visitor = self.new_user(name)
-        visitor.page.goto(self.origin(visitor) + "/files/")
-        visitor.page.evaluate(CREATE, paths)
-        visitor.page.reload()
-        return visitor
+def files(*paths: str) -> dict[str, bytes]:
+    """Return files that contain their names, and folders."""
+    return {path: path.rpartition("/")[2].encode() for path in paths}
 
+
+class MovingAroundJourney(FilesCase):
     def test_folders_keep_their_place_and_keys_act_on_the_chosen_one(self) -> None:
         many = [f"Work/{number}/" for number in range(25)]
-        visitor = self.user_with("fenja", "Work/", *many, "Work/24/deep.txt")
+        visitor = self.open_folder("fenja", files("Work/", *many, "Work/24/deep.txt"))
         page = visitor.page
         visitor.slow_down()
         page.evaluate("window.isSamePage = true")
@@ -105,7 +86,7 @@ class MovingAroundJourney(Journey):
         expect(row(page, "24")).to_be_in_viewport()
 
     def test_changes_show_at_once_and_are_undone_or_taken_back(self) -> None:
-        visitor = self.user_with("gisela", "Box/", "Box/c.txt", "a.txt", "b.txt", "c.txt")
+        visitor = self.open_folder("gisela", files("Box/", "Box/c.txt", "a.txt", "b.txt", "c.txt"))
         page, names = visitor.page, visitor.page.locator("tbody .name bdi")
         visitor.slow_down()
         link(page, "a.txt").focus()
@@ -161,7 +142,7 @@ class MovingAroundJourney(Journey):
         expect(page.get_by_text("No starred files")).to_be_visible()
 
     def test_address_bar_leads_to_a_request_and_then_to_the_folder(self) -> None:
-        owner = self.user_with("heidrun", "Work/", "Work/Plans/", "Work/Plans/may.txt")
+        owner = self.open_folder("heidrun", files("Work/", "Work/Plans/", "Work/Plans/may.txt"))
         guest, page = self.new_user("isidor"), owner.page
         owner.context.grant_permissions(["clipboard-read", "clipboard-write"])
         link(page, "Work").click()
@@ -186,16 +167,3 @@ class MovingAroundJourney(Journey):
         expect(row(guest.page, "may.txt")).to_be_visible()
         guest.page.goto(copied)
         expect(guest.page.get_by_role("region", name="Content")).to_contain_text("may.txt")
-
-
-class ToolbarJourney(Journey):
-    def test_new_folder_and_upload_folder_have_different_outlines_on_a_phone(self):
-        visitor = self.new_user("ida.icons")
-        page = visitor.page
-        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        page.goto(self.origin(visitor) + "/files/")
-        new, upload = (
-            page.locator(f"[data-tool={tool}] use").evaluate(_OUTLINE)
-            for tool in ("new-folder", "upload-folder")
-        )
-        self.assertNotEqual(new, upload)

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from playwright.sync_api import FilePayload, expect
 
-from tests.journeys.journey import Journey
+from tests.journeys.files_case import FilesCase
+from tests.journeys.scriptless import (
+    in_session_of,
+    signed_up,
+)
 
 
-class SharingJourney(Journey):
+class SharingJourney(FilesCase):
     def test_share_with_a_user_and_by_link(self) -> None:
         """Lena shares a folder with Max, who adds a file, and gives a link to somebody without an account."""
         max_ = self.new_user("max")
-        linda = self.new_user("linda")
+        linda = self.open_folder("linda", {"Regatta/": b""})
         page = linda.page
-        page.goto(self.origin(linda) + "/files/")
-        page.get_by_role("button", name="New folder").click()
-        page.get_by_label("Name", exact=True).fill("Regatta")
-        page.keyboard.press("Enter")
         row = page.locator('tr[data-name="Regatta"]')
         row.hover()
         row.get_by_role("button", name="Share Regatta").click()
@@ -63,8 +63,7 @@ class SharingJourney(Journey):
         expect(upload).to_be_visible()
         max_.page.locator('tr[data-name="Regatta"] .name a').click()
         expect(upload).to_be_hidden()
-        max_.page.goto(self.origin(max_) + "/file/recent")
-        expect(max_.page.get_by_role("link", name="start.txt")).to_be_visible()
+        self.assertIn("start.txt", in_session_of(max_).go("/file/recent"))
 
         guest = self.new_visitor("guest")
         guest.page.goto(self.origin(linda) + "/s/" + link.rpartition("/")[2])
@@ -118,31 +117,18 @@ class SharingJourney(Journey):
 
     def test_open_shared_folder_shows_the_changes_of_its_owner(self):
         """The recipient's page follows without a reload, and leaves the folder when the share ends."""
-        nadia, oskar = self.new_user("nadia"), self.new_user("oskar")
-
-        def create_folder(name):
-            nadia.page.get_by_role("button", name="New folder").click()
-            nadia.page.get_by_label("Name", exact=True).fill(name)
-            nadia.page.keyboard.press("Enter")
-            expect(nadia.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
-
-        dialog_url = self.origin(nadia) + "/file/share?folder=root&name=Plans"
-        nadia.page.goto(self.origin(nadia) + "/files/")
-        create_folder("Plans")
-        nadia.page.goto(dialog_url)
-        nadia.page.get_by_label("Add people").fill("oskar")
-        nadia.page.get_by_role("button", name="Share", exact=True).click()
-        expect(nadia.page.get_by_label("Access of oskar")).to_be_visible()
-        nadia.page.goto(self.origin(nadia) + "/files/Plans/")
+        oskar, nadia = self.new_user("oskar"), signed_up(self.cluster.url, "nadia")
+        plans = nadia.call("/file/folder", folder="root", name="Plans")["entry"]["id"]
+        nadia.go("/file/share?folder=root&name=Plans")
+        nadia.submit("Share", user="oskar")
         oskar.page.goto(self.origin(oskar) + "/files/")
         oskar.page.locator('tr[data-name="Plans"] .name a').click()
         expect(oskar.page.get_by_role("heading", name="Plans")).to_be_visible()
         for name in ("May", "June"):
-            create_folder(name)
+            nadia.call("/file/folder", folder=plans, name=name)
             expect(oskar.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
 
         with oskar.ignoring("404"):
-            nadia.page.goto(dialog_url)
-            nadia.page.get_by_role("button", name="Remove oskar").click()
+            nadia.submit("Remove oskar")
             expect(oskar.page.get_by_text("no longer shared with you")).to_be_visible()
         expect(oskar.page.locator("tr[data-name]")).to_have_count(0)

@@ -6,6 +6,9 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import DESKTOP, PHONE
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import (
+    in_session_of,
+)
 from tests.web.test_first_steps import MBOX
 
 # Shows the longest count everywhere, and returns those that cover a symbol or leave the window.
@@ -78,15 +81,13 @@ class FirstMinutesJourney(Journey):
     def test_cards_change_without_a_reload_and_the_list_keeps_its_position(self) -> None:
         visitor = self.new_user("networker")
         page, origin = visitor.page, self.origin(visitor)
-        page.goto(f"{origin}/contacts/books")
         cards = "".join(
             f"BEGIN:VCARD\nVERSION:3.0\nFN:Singer {number}\nCATEGORIES:Choir\nEND:VCARD\n"
             for number in range(10, 70)
         )
-        file = {"name": "choir.vcf", "mimeType": "text/vcard", "buffer": cards.encode()}
-        page.locator("[name=file]").set_input_files(file)  # type: ignore[arg-type]
-        with page.expect_navigation():
-            page.get_by_role("button", name="Import", exact=True).click()
+        user = in_session_of(visitor)
+        user.go("/contacts/books")
+        user.submit("Import", file=cards.encode())
         page.goto(f"{origin}/contacts?group=Choir")
         visitor.slow_down()
         page.evaluate("window.isSamePage = true")

@@ -30,6 +30,7 @@ class InvitationJourney(Journey):
         with smtplib.SMTP("127.0.0.1", self.cluster.smtp_port) as client:
             for title in ("Lunch", "Review"):
                 event = vcalendar(vevent(*people, f"SUMMARY:{title}", uid=title), method="REQUEST")
+                event = event.replace(":202703", ":203703")  # It has to stay in the future.
                 client.sendmail("", [address], mail_with(event, "eve@far.example"))
         page.goto(self.origin(visitor) + "/mail/inbox/2")
         expect(page.get_by_role("region", name="Invitation")).to_contain_text("same time: Lunch")

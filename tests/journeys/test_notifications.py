@@ -8,6 +8,9 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
+from tests.journeys.scriptless import (
+    signed_up,
+)
 
 # Makes the pages act as if they were in the background. Reports each alert to the test.
 _WATCH_ALERTS = """
@@ -31,7 +34,7 @@ class NotificationJourney(MailCase):
     needs_full_browser = True
 
     def test_what_is_new_reaches_every_tab_once_and_reading_clears_it(self) -> None:
-        yara, yusuf = self.new_user("yara"), self.new_user("yusuf")
+        yara, yusuf = self.new_user("yara"), signed_up(self.cluster.url, "yusuf")
         alerts: list[str] = []
         yara.context.grant_permissions(["notifications"])
         yara.context.expose_function("alerted", alerts.append)
@@ -45,9 +48,9 @@ class NotificationJourney(MailCase):
         other.goto(self.origin(yara) + "/files/")
 
         self.deliver("yara@penncloud", ["Invoice"])
-        yusuf.page.goto(self.origin(yusuf) + "/chat")
-        yusuf.page.locator("textarea").fill("@yara freezer alarm!")
-        yusuf.page.keyboard.press("Enter")
+        # The alerts come in the order in which a tab learns of them.
+        wait_for(page, lambda: alerts, "the alert for the mail")
+        yusuf.post_chat("@yara freezer alarm!", "a" * 32)
         expect(page).to_have_title("(2) Notifications · PennCloud")
         expect(other.locator(".apps [data-count=chat]")).to_have_text("1")
         wait_for(page, lambda: len(alerts) >= 2, "alerts")

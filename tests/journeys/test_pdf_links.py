@@ -1,23 +1,18 @@
 """Links in a PDF file, which the viewer lays over the page that pdf.js draws."""
 
-from base64 import b64encode
-
 from playwright.sync_api import expect
 
-from tests.journeys.journey import Journey
-from tests.journeys.test_viewer import _STORE
+from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import pdf_file
 
 _LINK = b"/Annots[<</Subtype/Link/Rect[60 600 360 720]/A<</S/URI/URI(https://example.org/)>>>>]"
 
 
-class PdfLinksJourney(Journey):
+class PdfLinksJourney(FilesCase):
     def test_a_page_is_drawn_with_its_link_in_place(self):
         pdf = pdf_file(b"1 0 0 rg 60 600 300 120 re f").replace(b"/MediaBox", _LINK + b"/MediaBox")
-        visitor = self.new_user("linnea")
+        visitor = self.user_with("linnea", {"links.pdf": pdf})
         page = visitor.page
-        page.goto(self.origin(visitor) + "/files/")
-        page.evaluate(_STORE, ["links.pdf", b64encode(pdf).decode()])
         page.goto(self.origin(visitor) + "/files/links.pdf?preview=1")
         expect(page.get_by_role("link", name="https://example.org/")).to_be_visible()
         # In one step, because the viewer replaces these elements whenever it draws the page.

@@ -9,6 +9,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import in_session_of
 
 NAME = "Ysolde Übelacker"
 
@@ -64,9 +65,8 @@ class PeopleJourney(Journey):
         expect(console.get_by_role("button", name="Remove yu7 from the group")).to_be_visible()
 
         page.goto(self.origin(writer) + "/chat")
+        in_session_of(ysolde).post_chat("Greetings from Tokyo", "b" * 32)
         ysolde.page.goto(self.origin(ysolde) + "/chat")
-        ysolde.page.get_by_label("Message", exact=True).fill("Greetings from Tokyo")
-        ysolde.page.keyboard.press("Enter")
         seen = page.locator(".message").filter(has_text="Greetings from Tokyo")
         expect(seen.locator(".author")).to_have_text(NAME)
         expect(seen.locator("img")).to_have_js_property("naturalWidth", 128)

@@ -6,23 +6,23 @@ from playwright.sync_api import expect
 
 from penncloud.services.formats import base64url
 from tests.journeys.journey import PASSWORD, Journey
-
-_SUBSCRIBE = """async (subscription) => {
-  const script = document.querySelector("script[src$='push-switch.js']");
-  const { postJson } = await import(new URL("../http.js", script.src));
-  await postJson("/account/push", subscription);
-}"""
+from tests.journeys.scriptless import (
+    ScriptlessUser,
+)
+from tests.waiting import PATIENCE_S
 
 
 class PushJourney(Journey):
     def test_a_lost_device_is_removed_on_another_one(self):
-        phone, laptop = self.new_user("pushkin"), self.new_visitor("laptop")
-        self.log_in(laptop, "pushkin", PASSWORD)
+        laptop, phone = (
+            self.new_user("pushkin"),
+            ScriptlessUser(self.cluster.url, "pushkin", timeout_s=PATIENCE_S),
+        )
+        phone.log_in(PASSWORD)
         key = ec.generate_private_key(ec.SECP256R1()).public_key()
         point = key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
         keys = {"p256dh": base64url.encode(point), "auth": base64url.encode(bytes(16))}
-        phone.page.goto(f"{self.cluster.url}account/push")
-        phone.page.evaluate(_SUBSCRIBE, {"endpoint": "https://push.invalid/1", "keys": keys})
+        phone.call("/account/push", endpoint="https://push.invalid/1", keys=keys)
 
         laptop.page.goto(f"{self.cluster.url}account/push")
         expect(laptop.page.get_by_text("through push.invalid")).to_be_visible()

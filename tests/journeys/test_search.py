@@ -6,7 +6,12 @@ import re
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import intercept
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import (
+    in_session_of,
+    wait_until_indexed,
+)
 from tests.services.previews.test_document_texts import sample
 
 _ADMIN_ENTRY = """() => {
@@ -27,7 +32,7 @@ class SearchJourney(Journey):
         form["csrf"] = page.locator("meta[name=csrf]").get_attribute("content") or ""
         page.request.post(self.origin(sabine) + "/chat", form=form)
         held = []
-        page.route(re.compile(r"q=sabine&"), lambda route: held.append(route))  # noqa: PLW0108
+        intercept(page, re.compile(r"q=sabine&"), lambda route, _request: held.append(route))
         page.keyboard.press("/")
         with page.expect_request(re.compile(r"q=sabine&")):
             page.keyboard.type("sabine")
@@ -60,19 +65,12 @@ class SearchJourney(Journey):
     def test_find_a_document_by_its_words(self) -> None:
         dora = self.new_user("dora.documents", at_home=True)
         page = dora.page
-        headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content") or ""}
-        address = self.origin(dora) + "/file/content?folder=root&name=report.pdf"
-        self.assertTrue(page.request.put(address, data=sample("report.pdf"), headers=headers).ok)
-        address = self.origin(dora) + "/file/search?q=centrifuge"
-        page.wait_for_function(
-            "async (url) => { while (!(await (await fetch(url)).text()).includes('report.pdf'))"
-            " await new Promise((done) => setTimeout(done, 500)); return true; }",
-            arg=address,
-            timeout=0,
-        )
+        user = in_session_of(dora)
+        user.upload("report.pdf", sample("report.pdf"))
+        wait_until_indexed(self.cluster, user, "centrifuge")
         page.get_by_role("combobox", name="Search").fill("centrifuge")
         found = page.get_by_role("group", name="Files").get_by_role("option")
         expect(found.locator("mark")).to_have_text("centrifuge")
-        page.goto(address)
+        page.goto(self.origin(dora) + "/file/search?q=centrifuge")
         expect(page.locator(".found mark")).to_have_text("centrifuge")
         self.check_page(dora)

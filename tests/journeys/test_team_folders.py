@@ -2,7 +2,9 @@
 
 from playwright.sync_api import FilePayload, expect
 
+from tests.journeys.files_case import store_files
 from tests.journeys.journey import Journey
+from tests.journeys.scriptless import in_session_of
 
 
 class TeamFolderJourney(Journey):
@@ -13,12 +15,10 @@ class TeamFolderJourney(Journey):
         self.cluster.penncloud("group", "add", "glacier", "tyra", "ulf")
         self.cluster.penncloud("group", "set", "glacier", "--folder")
         page, origin = tyra.page, self.origin(tyra)
+        store_files(in_session_of(tyra), {"map": b"1"})
         page.goto(origin + "/files/")
         expect(page.locator('tr[data-name="glacier"]')).to_contain_text("Team folder")
         self.check_page(tyra)
-        page.locator("[data-file-input]").set_input_files(
-            FilePayload(name="map", mimeType="text/plain", buffer=b"1")
-        )
         page.locator('tr[data-name="map"]').get_by_role("button", name="More actions").click()
         page.locator("#entry-menu").get_by_role("button", name="Move").click()
         picker = page.get_by_role("dialog", name="Move “map” to…")

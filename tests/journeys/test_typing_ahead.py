@@ -7,8 +7,10 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
+from tests.journeys.files_case import store_files
+from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
-from tests.journeys.test_files_moving_around import CREATE, link, row, wait_for_server
+from tests.journeys.test_files_moving_around import files, link, row, wait_for_server
 
 
 class TypingAheadJourney(CalendarCase):
@@ -19,9 +21,8 @@ class TypingAheadJourney(CalendarCase):
 
     def files_of(self, name, *paths):
         visitor = self.new_user(name)
+        store_files(in_session_of(visitor), files(*paths))
         visitor.page.goto(self.origin(visitor) + "/files/")
-        visitor.page.evaluate(CREATE, paths)
-        visitor.page.reload()
         visitor.slow_down()
         return visitor
 
@@ -82,8 +83,8 @@ class TypingAheadJourney(CalendarCase):
     def test_an_event_is_moved_again_while_its_view_arrives(self):
         visitor = self.new_user("milan.moves")
         page, keys = visitor.page, visitor.page.keyboard
-        self.store(visitor, "Review", "DTSTART:20370303T100000", "DURATION:PT1H")
-        page.reload()
+        self.add(in_session_of(visitor), "Review", "DTSTART:20370303T100000", "DURATION:PT1H")
+        self.open_week(visitor)
         view = re.compile(r"/calendar\?view=")
         held = self.hold(page, view)
         page.get_by_role("button", name="Review").press("Shift+ArrowRight")

@@ -2,24 +2,16 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
 from io import BytesIO
 
 from PIL import Image
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE, Visitor
-from tests.journeys.journey import Journey
+from tests.journeys.browser import PHONE
+from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import pdf_file
 
-# Uploads a file, given as a name and its content in base64.
-_STORE: str = """async ([name, content]) => {
-  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  const {folder} = document.querySelector("[data-files]").dataset;
-  const body = Uint8Array.from(atob(content), (character) => character.charCodeAt(0));
-  const url = `/file/content?${new URLSearchParams({folder, name})}`;
-  return (await fetch(url, {method: "PUT", headers, body})).status;
-}"""
+_OUTLINE = "(use) => { const box = use.getBBox(); return [box.width, box.height]; }"
 _TEXT = b"BT /F1 40 Tf 50 700 Td (Annual report) Tj ET"
 
 
@@ -29,17 +21,7 @@ def photo(colour: str) -> bytes:
     return output.getvalue()
 
 
-class ViewerJourney(Journey):
-    def open_folder(self, name: str, files: dict[str, bytes]) -> Visitor:
-        """Return a new user who looks at a folder with these files."""
-        visitor = self.new_user(name)
-        visitor.page.goto(self.origin(visitor) + "/files/")
-        for file, content in files.items():
-            stored = visitor.page.evaluate(_STORE, [file, b64encode(content).decode()])
-            self.assertEqual(stored, 201, file)
-        visitor.page.reload()
-        return visitor
-
+class ViewerJourney(FilesCase):
     def heading(self, page: Page, name: str) -> None:
         expect(page.get_by_role("heading", name=name, exact=True)).to_be_visible()
 
@@ -87,7 +69,7 @@ class ViewerJourney(Journey):
         self.assertTrue(page.url.endswith("/files/"), page.url)
         expect(page.get_by_role("link", name="6.zip", exact=True)).to_be_visible()
 
-    def test_a_reloaded_file_still_has_neighbours(self) -> None:
+    def test_a_reloaded_file_still_has_neighbours_and_a_swipe_shows_the_next(self) -> None:
         visitor = self.open_folder("pia", {"1.jpg": photo("red"), "2.jpg": photo("blue")})
         page = visitor.page
         page.get_by_role("link", name="1.jpg", exact=True).click()
@@ -97,10 +79,21 @@ class ViewerJourney(Journey):
         expect(page.get_by_role("img", name="2.jpg")).to_be_visible()
         self.check_page(visitor)
         page.get_by_role("link", name="Close").click()
-        expect(page.get_by_role("link", name="1.jpg", exact=True)).to_be_visible()
 
-    def test_thumbnails_are_as_small_as_icons_in_lists(self) -> None:
-        visitor = self.open_folder("theo", {"1.jpg": photo("red")})
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        page.get_by_role("link", name="1.jpg", exact=True).click()
+        expect(page.get_by_role("img", name="1.jpg")).to_be_visible()
+        session = visitor.context.new_cdp_session(page)
+        for kind, points in (
+            ("touchStart", [{"x": 300, "y": 400}]),
+            ("touchMove", [{"x": 100, "y": 400}]),
+            ("touchEnd", []),
+        ):
+            session.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
+        expect(page.get_by_role("img", name="2.jpg")).to_be_visible()
+
+    def test_thumbnails_are_as_small_as_icons_unless_tiles_are_chosen(self) -> None:
+        visitor = self.open_folder("theo", {"1.jpg": photo("red"), "notes.txt": b"x"})
         page = visitor.page
 
         def check_height() -> None:
@@ -117,9 +110,7 @@ class ViewerJourney(Journey):
         self.heading(page, "Search results")
         check_height()
 
-    def test_tiles_are_remembered(self) -> None:
-        visitor = self.open_folder("quirin", {"1.jpg": photo("red"), "notes.txt": b"x"})
-        page = visitor.page
+        page.goto(self.origin(visitor) + "/files/")
         page.get_by_role("button", name="Tiles").click()
         page.reload()
         expect(page.get_by_role("button", name="Tiles")).to_have_attribute("aria-pressed", "true")
@@ -131,12 +122,16 @@ class ViewerJourney(Journey):
         self.assertLess(heading["height"], 30)
         self.check_page(visitor)
 
-    def test_toolbars_have_one_line_on_a_phone(self) -> None:
-        page = self.open_folder("silke", {"notes.txt": b"x"}).page
+    def test_toolbars_have_one_line_and_distinct_icons_on_a_phone(self) -> None:
+        page = self.open_folder(
+            "silke", {"notes.txt": b"x", "Photographs of the summer/": b""}
+        ).page
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        page.get_by_role("button", name="New folder").click()
-        page.get_by_label("Name", exact=True).fill("Photographs of the summer")
-        page.get_by_role("button", name="Create").click()
+        new, upload = (
+            page.locator(f"[data-tool={tool}] use").evaluate(_OUTLINE)
+            for tool in ("new-folder", "upload-folder")
+        )
+        self.assertNotEqual(new, upload)
         page.get_by_role("link", name="Photographs of the summer").click()
         self.heading(page, "Photographs of the summer")
         self.same_line(page, "New folder", "Upload")
@@ -149,19 +144,3 @@ class ViewerJourney(Journey):
             page.get_by_role("button", name=each, exact=True).bounding_box() for each in buttons
         ]
         self.assertEqual(len({box and box["y"] for box in boxes}), 1, boxes)
-
-    def test_swipe(self) -> None:
-        """On a phone, a swipe to the left shows the next file."""
-        visitor = self.open_folder("rolf", {"1.jpg": photo("red"), "2.jpg": photo("blue")})
-        page = visitor.page
-        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        page.get_by_role("link", name="1.jpg", exact=True).click()
-        expect(page.get_by_role("img", name="1.jpg")).to_be_visible()
-        session = visitor.context.new_cdp_session(page)
-        for kind, points in (
-            ("touchStart", [{"x": 300, "y": 400}]),
-            ("touchMove", [{"x": 100, "y": 400}]),
-            ("touchEnd", []),
-        ):
-            session.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
-        expect(page.get_by_role("img", name="2.jpg")).to_be_visible()

@@ -1,11 +1,8 @@
 """Office files in the viewer."""
 
-from base64 import b64encode
-
 from playwright.sync_api import expect
 
-from tests.journeys.journey import Journey
-from tests.journeys.test_viewer import _STORE
+from tests.journeys.files_case import FilesCase
 from tests.services.previews.office_files import (
     ALL_FORMATS,
     CANNOT_CONVERT,
@@ -15,7 +12,7 @@ from tests.services.previews.office_files import (
 )
 
 
-class OfficeJourney(Journey):
+class OfficeJourney(FilesCase):
     skip = CANNOT_CONVERT
 
     def test_pages_cells_and_the_text_after_a_failure(self):
@@ -25,13 +22,10 @@ class OfficeJourney(Journey):
             "3.odt": open_document("text", "<text:p>Rescued</text:p><<"),
             "4.xlsx": LOCKED,
         }
-        visitor = self.new_user("officeolga")
+        visitor = self.user_with("officeolga", files)
         self.enterContext(visitor.ignoring("status of 404"))
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
-        for name, content in files.items():
-            page.evaluate(_STORE, [name, b64encode(content).decode()])
-        page.reload()
         visitor.slow_down()
 
         def conversion():

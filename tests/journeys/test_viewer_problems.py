@@ -1,24 +1,18 @@
 """The viewer with a PDF file that has a password, and with an image that cannot be shown."""
 
-from base64 import b64encode
-
 from playwright.sync_api import expect
 
-from tests.journeys.journey import Journey
-from tests.journeys.test_viewer import _STORE
+from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import image_file
 from tests.services.previews.test_previews_of_real_files import locked_pdf_file
 
 
-class ViewerProblemsJourney(Journey):
+class ViewerProblemsJourney(FilesCase):
     def open_folder(self, name, files):
         """Return a new user who looks at a folder with these files, some of which have no thumbnail."""
-        visitor = self.new_user(name)
+        visitor = self.user_with(name, files)
         self.enterContext(visitor.ignoring("status of 404"))
         visitor.page.goto(self.origin(visitor) + "/files/")
-        for file, content in files.items():
-            visitor.page.evaluate(_STORE, [file, b64encode(content).decode()])
-        visitor.page.reload()
         return visitor
 
     def test_a_pdf_file_asks_for_its_password(self):

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
-
 from playwright.sync_api import expect
 
-from tests.journeys.browser import DESKTOP, PHONE, Visitor
-from tests.journeys.journey import Journey
-from tests.journeys.test_viewer import _STORE
+from penncloud.platform.i18n.catalogues import PSEUDO
+from tests.journeys.browser import DESKTOP, PHONE
+from tests.journeys.files_case import FilesCase, replace_file
+from tests.journeys.scriptless import (
+    in_session_of,
+    signed_up,
+)
 from tests.services.previews.test_notebooks import PNG, code, notebook, printed, prose, result
-
-_REPLACE = """async ([name, body]) => {
-  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  const {entries} = await (await fetch("/file/list?folder=root")).json();
-  const replace = entries.find((each) => each.name === name).version;
-  const url = `/file/content?${new URLSearchParams({folder: "root", name, replace})}`;
-  return (await fetch(url, {method: "PUT", headers, body})).ok;
-}"""
 
 
 def pdf_with_pages(pages: list[list[str]]) -> bytes:
@@ -39,27 +33,13 @@ def pdf_with_pages(pages: list[list[str]]) -> bytes:
     return f"%PDF-1.4\n{body}trailer <</Root 1 0 R>>".encode("cp1252")
 
 
-class ViewerToolsJourney(Journey):
-    def open_folder(self, name: str, files: dict[str, bytes]) -> Visitor:
-        visitor = self.new_user(name)
-        visitor.page.goto(self.origin(visitor) + "/files/")
-        for file, content in files.items():
-            self.assertEqual(
-                visitor.page.evaluate(_STORE, [file, b64encode(content).decode()]), 201
-            )
-        visitor.page.reload()
-        return visitor
-
+class ViewerToolsJourney(FilesCase):
     def test_input_methods_and_right_to_left(self) -> None:
         pdf = pdf_with_pages([[f"Chapter {number}"] for number in range(1, 5)])
-        page = self.open_folder("yuki", {"a.pdf": pdf, "b.txt": b"b"}).page
-        page.route(
-            "**/*",
-            lambda route: route.continue_(
-                headers=route.request.headers | {"accept-language": "en-XB"}
-            ),
-        )
-        page.reload()
+        visitor = self.user_with("yuki", {"a.pdf": pdf, "b.txt": b"b"})
+        page = visitor.page
+        page.set_extra_http_headers({"Accept-Language": PSEUDO})
+        page.goto(self.origin(visitor) + "/files/")
         page.get_by_role("link", name="a.pdf", exact=True).click()
         expect(page.locator("[data-pdf-count]")).to_have_text("4")
         number = page.locator("[data-pdf-number] input")
@@ -119,12 +99,12 @@ class ViewerToolsJourney(Journey):
         expect(page.get_by_role("dialog")).to_be_hidden()
 
     def test_share_copy_link_and_versions_with_latency(self) -> None:
-        bob = self.new_user("vasco")
-        visitor = self.open_folder("valeska", {"plan.md": b"# Draft", "z.txt": b"last"})
+        bob = signed_up(self.cluster.url, "vasco")
+        visitor = self.user_with("valeska", {"plan.md": b"# Draft", "z.txt": b"last"})
         page = visitor.page
-        self.assertTrue(page.evaluate(_REPLACE, ["plan.md", "# Final"]))
+        replace_file(in_session_of(visitor), "plan.md", b"# Final")
         visitor.context.grant_permissions(["clipboard-read", "clipboard-write"])
-        page.reload()
+        page.goto(self.origin(visitor) + "/files/")
         visitor.slow_down()
         page.get_by_role("link", name="plan.md", exact=True).click()
         viewer = page.get_by_role("article", name="plan.md")
@@ -138,8 +118,8 @@ class ViewerToolsJourney(Journey):
         expect(dialog).to_be_hidden()
         viewer.get_by_role("button", name="Copy link").click()
         expect(viewer.get_by_text("Link copied.")).to_be_visible()
-        bob.page.goto(page.evaluate("navigator.clipboard.readText()"))
-        expect(bob.page.get_by_role("heading", name="Final")).to_be_visible()
+        bob.go(page.evaluate("navigator.clipboard.readText()"))
+        self.assertRegex(bob.html, r"<h\d[^>]*>Final</h")
 
         viewer.get_by_role("button", name="Versions").click()
         viewer.get_by_role("link", name="7 B").last.click()
