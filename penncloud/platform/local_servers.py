@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import TypeVar
 
 _T = TypeVar("_T")
 
@@ -24,7 +23,6 @@ class LocalServers:
     def remove(self, server: object) -> None:
         self._servers = {key: each for key, each in self._servers.items() if each is not server}
 
-    def find(self, address: str, kind: Callable[[], _T]) -> _T | None:
-        """Return the server at `address` if it is an instance of the class `kind`, which can be abstract."""
+    def find(self, address: str, kind: type[_T]) -> _T | None:
         server = self._servers.get(address)
-        return server if isinstance(server, cast("type[_T]", kind)) else None
+        return server if isinstance(server, kind) else None

@@ -332,7 +332,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         self, address: str, target: bytes | int, request: Any, request_id: RequestId | None
     ) -> Reply | Deferred[Reply]:
         neighbours = self._environment.local_servers
-        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):
+        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):  # type: ignore[type-abstract]
             return local.read(request) if request_id is None else local.mutate(request, request_id)
         parts = encode_parts(request)
         if request_id is not None:

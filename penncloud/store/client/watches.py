@@ -204,7 +204,7 @@ class Watches:
             return known
         neighbours = self._environment.local_servers
         on_lost = partial(self._connection_lost, address)
-        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):
+        if neighbours is not None and (local := neighbours.find(address, StorageNeighbour)):  # type: ignore[type-abstract]
             self._connections[address] = local.watcher(self._changed, on_lost)
             if known is not None:
                 known.close()
