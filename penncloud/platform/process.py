@@ -96,7 +96,7 @@ def loading_code() -> Iterator[None]:
 
 
 def freeze_heap() -> None:
-    """Exempt the present objects from garbage collection. Call it when a server has loaded its code.
+    """Exempt the present objects from garbage collection. Call it when a server starts.
 
     Otherwise each full collection visits the objects of all modules, which takes about 100 ms.
 

@@ -34,7 +34,12 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import listen_internal
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.metrics import metrics_site, process_registry
-from penncloud.platform.process import freeze_heap, real_environment, use_monotonic_clock
+from penncloud.platform.process import (
+    freeze_heap,
+    loading_code,
+    real_environment,
+    use_monotonic_clock,
+)
 from penncloud.platform.real_disk import RealDisk
 from penncloud.platform.service_manager import ServiceManager
 from penncloud.platform.tls import ANY_ROLE, Credentials, PeerName
@@ -92,8 +97,10 @@ class RoleServer:
         self.registry = process_registry(environment.now)
         public = getattr(self._role, "tls_cert", "")
         self.registry.register(CertificateMetrics(self.environment.credentials, public))
-        self._nodes = self._build(self)
+        # First, because it also frees what an earlier server of this process has left.
         freeze_heap()
+        with loading_code():
+            self._nodes = self._build(self)
         if self._role.metrics_port:
             site = metrics_site(
                 self.registry,

@@ -11,13 +11,16 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from importlib import import_module
 from typing import Any
 
-from penncloud.platform.process import choose_reactor, freeze_heap
+from penncloud.platform.process import choose_reactor, freeze_heap, loading_code
 
 # Klein imports the reactor, so it must be installed before the following imports.
 if __name__ == "__main__":
     choose_reactor(sys.argv[2])
+    with loading_code():
+        import_module("penncloud.web.server")
 
 import msgspec
 from twisted.internet.defer import Deferred
