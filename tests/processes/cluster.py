@@ -30,6 +30,7 @@ from penncloud.deploy import cluster_file
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import find_orphans
+from penncloud.platform.config import Coordinator
 from tests import IS_TEST_RUN
 from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
@@ -38,6 +39,9 @@ from tests.waiting import PATIENCE_S
 ROOT = Path(__file__).parent.parent.parent
 # Options for tests that stop no storage server or coordinator. They take half the processor time.
 WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
+# Heartbeats are most of the work of an idle cloud. Tests with `DEFAULT_HEARTBEATS` have more of them.
+HEARTBEAT_MS = 250
+DEFAULT_HEARTBEATS = f"--set=coordinator.heartbeat_ms={Coordinator().heartbeat_ms}"
 # Commands with the option --timeout, whose default can be too short on a busy machine.
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
 # Commands that may keep running as the agent. With --detach, they leave that to a child.
@@ -88,9 +92,11 @@ class RunningCluster:
             # Enough for a primary on each storage server.
             "--set=coordinator.initial_tablets=6",
         ]
-        if IS_TEST_RUN and set(WITHOUT_REPLICAS) <= set(self._options):
-            # No tablet can fail over, and heartbeats are most of the work of an idle cluster.
-            settings.append("--set=coordinator.heartbeat_ms=500")
+        if IS_TEST_RUN:
+            can_fail_over = not set(WITHOUT_REPLICAS) <= set(self._options)
+            settings.append(
+                f"--set=coordinator.heartbeat_ms={HEARTBEAT_MS if can_fail_over else 500}"
+            )
         self.command(
             [*up, *self._ports, *settings, *self._options], stdin, timeout_s=PATIENCE_S + 60
         )

@@ -16,7 +16,7 @@ from twisted.trial.unittest import SkipTest
 
 from tests.harness.torture.network import NamespaceNetwork
 from tests.long import IS_LONG
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import HEARTBEAT_MS, RunningCluster
 from tests.processes.ports import SMTP_OFFSET, free_base_port, port_options
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -96,7 +96,8 @@ class Machines:
 
     def up(self, *options):
         machine = self.new()
-        options = (*machine.options, *options, "--admin-password-stdin")
+        heartbeats = f"--set=coordinator.heartbeat_ms={HEARTBEAT_MS}"
+        options = (*machine.options, heartbeats, *options, "--admin-password-stdin")
         machine.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, stdin=PASSWORD)
         return machine
 

@@ -97,13 +97,13 @@ class PatroniCluster:
             "bootstrap": {
                 "dcs": {
                     "ttl": _TTL_S,
-                    "loop_wait": 5,
+                    "loop_wait": 2,
                     "retry_timeout": 5,
                     "synchronous_mode": True,
                     "synchronous_mode_strict": True,
                     "postgresql": {"use_pg_rewind": True},
                 },
-                "initdb": [{"encoding": "UTF8"}, "data-checksums"],
+                "initdb": [{"encoding": "UTF8"}, "data-checksums", "no-sync"],
             },
             "postgresql": {
                 "listen": server,

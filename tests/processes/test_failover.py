@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.real_disk import RealDisk
 from penncloud.store.lsm import tool
 from penncloud.store.placement.tablets import row_hash
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import DEFAULT_HEARTBEATS, RunningCluster
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -23,7 +23,7 @@ class FailoverTests(SynchronousTestCase):
     def setUp(self) -> None:
         root = Path(tempfile.mkdtemp(prefix="penncloud-failover-"))
         self.addCleanup(shutil.rmtree, root, ignore_errors=True)
-        self.cluster = RunningCluster(str(root / "data"))
+        self.cluster = RunningCluster(str(root / "data"), [DEFAULT_HEARTBEATS])
         self.addCleanup(self.cluster.kill_all)
         self.cluster.start()
 

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import operator
 import os
 import random
 import smtplib
@@ -29,7 +30,11 @@ from tests.waiting import PATIENCE_S, wait_until
 PASSWORD = "alice's password"
 # Patroni replaces a dead leader after 20 s.
 OUTAGE_S = 60
-AFTER_S = 5
+MIN_OUTAGE_S = 5
+# Confirmed actions of each writer, before the failure and again after it.
+MIN_CONFIRMED = 10
+# Successful operations of each workload.
+MIN_DONE = 20
 
 
 @define
@@ -50,11 +55,11 @@ class Writer:
                 self.act(str(number))
             except (user.RequestFailed, smtplib.SMTPException, OSError) as error:
                 self.errors.add(str(error)[:60])
-                time.sleep(0.2)
             else:
                 self.confirmed.append(str(number))
                 self.longest_outage_s = max(self.longest_outage_s, time.monotonic() - last)
                 last = time.monotonic()
+            time.sleep(0.2)
 
 
 class FailoverTests(TestCase):
@@ -91,7 +96,7 @@ class FailoverTests(TestCase):
         checked = self.create_workloads()
         users = self.start_users(environment, table, checked, stop_at)
 
-        await self.sleep(5)
+        await self.wait_for_progress(writers, checked)
         killed = await in_thread(postgres.kill_leader)
         killed_at = time.monotonic()
         await in_thread(first.kill_all)
@@ -99,13 +104,28 @@ class FailoverTests(TestCase):
         await table.put(b"after", b"failover", b"", deadline_s=OUTAGE_S)
         outage_s = time.monotonic() - killed_at
         self.assertLess(outage_s, OUTAGE_S)
-        stop_at[0] = time.monotonic() + AFTER_S
+        await self.wait_for_progress(writers, checked)
+        stop_at[0] = 0.0
         await gatherResults(writing)
         await gatherResults(users)
 
         await self.check_workloads(environment, table, checked)
         await in_thread(self.check_services, alice, writers)
         await in_thread(self.check_machines, first, cluster)
+
+    async def wait_for_progress(self, writers: list[Writer], checked: list[Workload]) -> None:
+        """Wait until all writers and workloads have had enough further successes."""
+
+        def counts() -> list[int]:
+            return [len(each.confirmed) for each in writers] + [x.counts()[0] for x in checked]
+
+        more = [MIN_CONFIRMED] * len(writers) + [MIN_DONE] * len(checked)
+        goals = list(map(operator.add, counts(), more))
+        deadline = time.monotonic() + PATIENCE_S
+        while any(map(operator.lt, counts(), goals)):
+            errors = [each.errors for each in writers]
+            self.assertLess(time.monotonic(), deadline, f"{counts()} instead of {goals}: {errors}")
+            await self.sleep(0.2)
 
     def check_machines(self, first: RunningCluster, second: RunningCluster) -> None:
         """The survivor changes the settings, and the other machine can do without it after its return."""
@@ -151,9 +171,9 @@ class FailoverTests(TestCase):
         for number in files.confirmed:
             self.assertEqual(alice.download(number), number.encode() * 100_000)
         for writer in writers:
-            self.assertGreater(len(writer.confirmed), 10)
+            self.assertGreater(len(writer.confirmed), MIN_CONFIRMED)
             self.assertLess(writer.longest_outage_s, OUTAGE_S)
-            self.assertGreater(writer.longest_outage_s, AFTER_S)
+            self.assertGreater(writer.longest_outage_s, MIN_OUTAGE_S)
         # Requests get 503, or outlast the failover. One that the killed machine has taken gets 502.
         errors = {error for error in chat.errors | files.errors if ": 502: " not in error}
         self.assertTrue(not errors or any("503" in error for error in errors), errors)
@@ -201,4 +221,4 @@ class FailoverTests(TestCase):
             await workload.settle(reader)
             self.assertEqual(workload.check(), [])
             done, total = workload.counts()
-            self.assertGreater(done, 20, f"{workload.name}: {total} operations")
+            self.assertGreater(done, MIN_DONE, f"{workload.name}: {total} operations")
