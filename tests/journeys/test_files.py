@@ -8,16 +8,13 @@ import re
 from pathlib import Path
 from zipfile import ZipFile
 
-from playwright.sync_api import Page, Route, expect
+from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import Visitor, intercept, wait_for
-from tests.journeys.files_case import FilesCase, replace_file, row, store_files
-from tests.journeys.journey import PASSWORD
+from tests.journeys.browser import Visitor
+from tests.journeys.files_case import FilesCase, replace_file, row
 from tests.journeys.scriptless import (
-    ScriptlessUser,
     in_session_of,
 )
-from tests.waiting import PATIENCE_S
 
 
 class FilesJourney(FilesCase):
@@ -79,18 +76,6 @@ class FilesJourney(FilesCase):
         expect(row(page, "Archive")).to_have_count(0)
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
 
-    def test_a_folder_from_another_device_appears_and_its_name_is_taken(self) -> None:
-        visitor = self.open_folder("ida", {})
-        device = ScriptlessUser(self.cluster.url, "ida", timeout_s=PATIENCE_S)
-        device.log_in(PASSWORD)
-        store_files(device, {"Shared name/": b""})
-        expect(row(visitor.page, "Shared name")).to_be_visible()  # without a reload
-        with visitor.ignoring("409"):
-            self.ask_for_folder(visitor.page, "Shared name")
-            expect(visitor.page.get_by_role("dialog").get_by_role("alert")).to_be_visible()
-            visitor.page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
-        expect(row(visitor.page, "Shared name")).to_have_count(1)
-
     def test_uploads_panel_covers_no_rows(self) -> None:
         """After an upload every row's buttons can be reached without closing the panel."""
         visitor = self.open_folder("kurt", {})
@@ -101,60 +86,6 @@ class FilesJourney(FilesCase):
             self.act(page, "Delete", name)
             expect(row(page, name)).to_have_count(0)
         expect(page.get_by_text("14 files uploaded")).to_be_visible()
-
-    def test_select_all_includes_files_that_are_not_loaded(self) -> None:
-        """At first, only the loaded rows are selected. A button selects the whole folder."""
-        visitor = self.open_folder("lotte", {f"{number}.txt": b"x" for number in range(230)})
-        page = visitor.page
-        page.get_by_role("checkbox", name="Select all").check()
-        expect(page.get_by_text("First 200 selected")).to_be_visible()
-        page.get_by_role("button", name="Select all in this folder").click()
-        expect(page.get_by_text("All items selected")).to_be_visible()
-        page.get_by_role("button", name="Delete", exact=True).click()
-        expect(page.get_by_text("230 items moved to trash")).to_be_visible()
-        expect(page.get_by_text("This folder is empty.")).to_be_visible()
-        page.get_by_role("button", name="Undo").click()
-        expect(row(page, "0.txt")).to_be_visible()
-
-    def test_an_upload_cancelled_during_its_name_check_is_not_stored(self) -> None:
-        """The response to the check arrives after the click on Cancel."""
-        visitor = self.open_folder("marta", {})
-        page = visitor.page
-        checks: list[Route] = []
-        sent: list[str] = []
-        page.on(
-            "request", lambda request: sent.append(request.url) if request.method == "PUT" else None
-        )
-        intercept(page, "**/file/entry?*name=cancelled.txt*", lambda route, _: checks.append(route))
-        self.upload(page, {"cancelled.txt": b"x"})
-        page.get_by_role("button", name="Cancel cancelled.txt").click()
-        with page.expect_response("**/file/entry?*"):
-            wait_for(page, lambda: checks, "the check of the name")[0].continue_()
-        self.upload(page, {"wanted.txt": b"x"})
-        expect(row(page, "wanted.txt")).to_be_visible()
-        self.assertEqual([url for url in sent if "cancelled.txt" in url], [])
-        expect(row(page, "cancelled.txt")).to_have_count(0)
-
-    def test_replace_is_asked_once_although_the_connection_drops(self) -> None:
-        """A retried upload remembers that the user chose to replace the file."""
-        visitor = self.open_folder("nora", {"notes.txt": b"old"})
-        page = visitor.page
-        dropped: list[str] = []
-
-        def drop_first(route: Route) -> None:
-            if dropped:
-                route.continue_()
-            else:
-                dropped.append(route.request.url)
-                route.abort("connectionreset")
-
-        with visitor.ignoring("ERR_CONNECTION_RESET"):
-            intercept(page, "**/file/content?*", drop_first)
-            self.upload(page, {"notes.txt": b"new text"})
-            page.get_by_role("dialog").get_by_role("button", name="Replace").click()
-            expect(row(page, "notes.txt")).to_contain_text("8 B")
-        self.assertEqual(len(dropped), 1)
-        self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"new text"))
 
     def test_deleted_files_can_be_restored(self) -> None:
         """Files are restored with "Undo", with Ctrl+Z, and on the page "Trash"."""

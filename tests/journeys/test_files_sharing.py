@@ -7,7 +7,6 @@ from playwright.sync_api import FilePayload, expect
 from tests.journeys.files_case import FilesCase
 from tests.journeys.scriptless import (
     in_session_of,
-    signed_up,
 )
 
 
@@ -114,21 +113,3 @@ class SharingJourney(FilesCase):
         expect(question).to_contain_text("The share of “Drafts” with jury")
         question.get_by_role("button", name="Move").click()
         expect(page.locator('tr[data-name="Drafts"]')).to_have_count(0)
-
-    def test_open_shared_folder_shows_the_changes_of_its_owner(self):
-        """The recipient's page follows without a reload, and leaves the folder when the share ends."""
-        oskar, nadia = self.new_user("oskar"), signed_up(self.cluster.url, "nadia")
-        plans = nadia.call("/file/folder", folder="root", name="Plans")["entry"]["id"]
-        nadia.go("/file/share?folder=root&name=Plans")
-        nadia.submit("Share", user="oskar")
-        oskar.page.goto(self.origin(oskar) + "/files/")
-        oskar.page.locator('tr[data-name="Plans"] .name a').click()
-        expect(oskar.page.get_by_role("heading", name="Plans")).to_be_visible()
-        for name in ("May", "June"):
-            nadia.call("/file/folder", folder=plans, name=name)
-            expect(oskar.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
-
-        with oskar.ignoring("404"):
-            nadia.submit("Remove oskar")
-            expect(oskar.page.get_by_text("no longer shared with you")).to_be_visible()
-        expect(oskar.page.locator("tr[data-name]")).to_have_count(0)

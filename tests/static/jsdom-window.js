@@ -41,6 +41,7 @@ function addLayout(window) {
     unobserve() {}
     disconnect() {}
   };
+  document.scrollingElement = document.documentElement;
   window.visualViewport = new window.EventTarget();
   window.matchMedia = (query) => Object.assign(new window.EventTarget(), { matches: /min-width|pointer: fine|hover: hover/.test(query) });
   for (const name of ["scrollIntoView", "scrollTo", "scrollBy"]) {

@@ -1,0 +1,85 @@
+// The page of a folder: uploads that are interrupted, long lists, and the changes of others.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { eventually, signUp } from "../browser.js";
+
+const NAMES = "tbody .name bdi";
+
+function upload(tab, name, text) {
+  const file = Object.assign(new tab.window.File([text], name), { webkitRelativePath: "" });
+  tab.chooseFiles(tab.document.querySelector("[data-file-input]"), file);
+}
+
+test("an upload that is cancelled during the check of its name is not stored", async (t) => {
+  const tab = await (await signUp(t)).open("/files/");
+  const checks = tab.hold(/\/file\/entry\?.*name=cancelled/);
+  upload(tab, "cancelled.txt", "x");
+  await eventually(() => assert.equal(checks.count, 1));
+  await tab.click("Cancel cancelled.txt");
+  checks.release();
+  upload(tab, "wanted.txt", "x");
+  await tab.shows(NAMES, ["wanted.txt"]);
+  assert.deepEqual(tab.requests.filter((url) => /\/file\/content\?.*cancelled/.test(url)), []);
+});
+
+test("a repeated upload remembers that the user has chosen to replace the file", async (t) => {
+  const user = await signUp(t);
+  await user.call("PUT", "/dav/notes.txt", "old");
+  const tab = await user.open("/files/");
+  let attempts = 0;
+  tab.route(/\/file\/content\?/, (_, send) => (++attempts === 1 ? Promise.reject(new TypeError("Failed to fetch")) : send()));
+  upload(tab, "notes.txt", "new text");
+  await tab.click("Replace");
+  await tab.find('tr[data-name="notes.txt"]', "8 B");
+  assert.equal(attempts, 2);
+  assert.equal(await user.request("/files/notes.txt"), "new text");
+});
+
+test("a button also selects the files that are not loaded", async (t) => {
+  const user = await signUp(t);
+  for (let number = 0; number < 230; number++) {
+    await user.call("PUT", `/dav/${number}.txt`, "x");
+  }
+  const tab = await user.open("/files/");
+  await tab.click(await tab.find("thead input[type=checkbox]"));
+  await tab.shows("[data-selection-count]", ["First 200 selected"]);
+  await tab.click("Select all in this folder", "[data-selection]");
+  await tab.shows("[data-selection-count]", ["All items selected"]);
+  await tab.click("Delete", "[data-selection]");
+  await tab.find("[data-notice]", "230 items moved to trash");
+  await tab.says("This folder is empty.");
+  await tab.click("Undo", "[data-notice]");
+  await tab.find('tr[data-name="0.txt"]');
+});
+
+test("a folder of another device appears, and its name is taken", async (t) => {
+  const user = await signUp(t);
+  const tab = await user.open("/files/");
+  await user.call("MKCOL", "/dav/Plans");
+  await tab.shows(NAMES, ["Plans"]);
+  await tab.write("«New folder»Plans«Create»");
+  await tab.find("dialog [role=alert]", "Plans");
+  await tab.click("Cancel");
+  await tab.shows(NAMES, ["Plans"]);
+  assert.equal(tab.loadCount, 1);
+});
+
+test("an open shared folder shows the changes of its owner, and is left when the share ends", async (t) => {
+  const [owner, recipient] = [await signUp(t), await signUp(t)];
+  await owner.call("MKCOL", "/dav/Plans");
+  const share = { folder: "root", name: "Plans", user: recipient.name };
+  await owner.post("/file/share", { ...share, do: "share" });
+  const tab = await recipient.open("/files/");
+  await tab.click(await tab.find('tr[data-name="Plans"] .name a'));
+  await tab.find("h1", "Plans");
+  for (const name of ["May", "June"]) {
+    await owner.call("MKCOL", `/dav/Plans/${name}`);
+    await tab.find(`tr[data-name="${name}"]`);
+  }
+  await owner.post("/file/share", { ...share, do: "unshare" });
+  await tab.says("no longer shared with you");
+  await tab.shows(NAMES, []);
+  assert.equal(tab.loadCount, 1);
+});
