@@ -14,6 +14,7 @@ from pathlib import Path
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.process import end_with_parent
 from tests.processes.cluster import ROOT
@@ -29,17 +30,26 @@ VARIABLES = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "secret of 
 @functools.cache
 def shared_server() -> S3Server:
     """Return a server that runs until this process ends."""
-    return S3Server()
+    server = S3Server()
+    atexit.register(server.stop)
+    return server
+
+
+def bucket_for(case: SynchronousTestCase, name: str) -> str:
+    """Return the URL of a bucket whose server ends with the test. An idle server still uses the processor."""
+    server = S3Server()
+    case.addCleanup(server.stop)
+    return server.create_bucket(name)
 
 
 class S3Server:
-    """Runs until this process ends."""
+    """Runs until `stop`, or until this process ends."""
 
     def __init__(self) -> None:
         assert PROGRAM is not None
         first = free_ports(10)
         self._port = first
-        directory = Path(tempfile.mkdtemp(prefix="penncloud-s3-"))
+        self._directory = directory = Path(tempfile.mkdtemp(prefix="penncloud-s3-"))
         key = dict(zip(("accessKey", "secretKey"), VARIABLES.values(), strict=True))
         identity = {"name": "tester", "credentials": [key], "actions": ["Admin", "Read", "Write"]}
         config = directory / "s3.json"
@@ -56,25 +66,26 @@ class S3Server:
             f"-filer.port.grpc={first + 7}",
             "-s3.port.iceberg=0",
             "-volume.max=200",
+            # The first write waits until the only master has elected itself.
+            "-master.electionTimeout=1s",
         ]
         parent = os.getpid()
-        process = subprocess.Popen(
+        self._process = subprocess.Popen(
             [PROGRAM, f"-logdir={directory}", *options],
             stdout=subprocess.DEVNULL,
             stderr=(directory / "log").open("wb"),
             preexec_fn=lambda: end_with_parent(parent),  # noqa: PLW1509 - takes no locks
         )
-        self.pid = process.pid
+        self.pid = self._process.pid
 
-        def stop() -> None:
-            process.kill()
-            process.wait()
-            shutil.rmtree(directory, ignore_errors=True)
-            for port in range(first, first + 8):
-                for socket in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
-                    socket.unlink()
-
-        atexit.register(stop)
+    def stop(self) -> None:
+        """Kill the server and delete its data."""
+        self._process.kill()
+        self._process.wait()
+        shutil.rmtree(self._directory, ignore_errors=True)
+        for port in range(self._port, self._port + 8):
+            for socket in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
+                socket.unlink()
 
     def create_bucket(self, name: str) -> str:
         """Create a bucket and return its URL for `[store] blobs`."""

@@ -45,7 +45,7 @@ class BucketTests(BackupTestCase):
         return files
 
     def test_backups_are_shared_removed_restored_and_checked(self):
-        url = s3_server.shared_server().create_bucket("backups")
+        url = s3_server.bucket_for(self, "backups")
         files = self.open(url)
         self.repository = Repository(files, KEY)
         self.repository.open_to_write()
@@ -68,7 +68,7 @@ class BucketTests(BackupTestCase):
         self.assertIn(pack, str(self.assertRaises(BackupDamaged, reader.verify, reader.latest())))
 
     def test_second_writer_waits_until_the_lock_is_released_or_has_expired(self):
-        url = s3_server.shared_server().create_bucket("locks")
+        url = s3_server.bucket_for(self, "locks")
         with closing(BucketFiles(url, ACCESS)) as first:
             first.lock()
             with closing(BucketFiles(url, ACCESS)) as second:
@@ -86,7 +86,7 @@ class DisasterTests(SynchronousTestCase):
 
     def test_target_and_key_bring_back_data_and_settings(self):
         self.patch(os, "environ", {**os.environ, **s3_server.VARIABLES})
-        url = s3_server.shared_server().create_bucket("disaster")
+        url = s3_server.bucket_for(self, "disaster")
         key = f"--key-file={Path(self.mktemp()).absolute()}"
         old = self.cluster("--domain=example.test", "--set=smtp.relay_port=2525")
         old.start()

@@ -133,7 +133,7 @@ class MoveTests(SynchronousTestCase):
             (
                 "--http=1",
                 f"--set=store.url={postgres.shared_server().create_database()}",
-                f"--set=store.blobs={s3_server.shared_server().create_bucket('cloud')}",
+                f"--set=store.blobs={s3_server.bucket_for(self, 'cloud')}",
             ),
             ("--single",),
         ]

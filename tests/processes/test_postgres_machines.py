@@ -60,7 +60,7 @@ class PostgresCase(SynchronousTestCase):
 @disaster
 class ReplacementTests(PostgresCase):
     def test_the_second_machine_replaces_the_first(self):
-        bucket = s3_server.shared_server().create_bucket("machines")
+        bucket = s3_server.bucket_for(self, "machines")
         first = self.machines.up(*self.options, f"--set=store.blobs={bucket}")
         first.run("node", "password", stdin="for adding machines")
         admin = self.console(first)
@@ -152,7 +152,7 @@ class ChangingCloudTests(PostgresCase):
         first = self.machines.new()
         options = [*first.options, *self.options, "--set=smtp.hostname=mx.test"]
         first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=old)
-        bucket = s3_server.shared_server().create_bucket("plans")
+        bucket = s3_server.bucket_for(self, "plans")
         first.run("backup-plan", "set", bucket, f"--key-file={release}.key", prefix=old)
         wait_until(
             lambda: json.loads(first.run("backup-plan", "show", "--json", prefix=old))["check"],
