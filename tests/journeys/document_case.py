@@ -9,15 +9,6 @@ from tests.journeys.browser import wait_for
 from tests.journeys.journey import PASSWORD, Journey
 
 _OPENED = "(await import(document.querySelector('[src$=\"documents/main.js\"]').src)).opened"
-# An editor whose text differs from that of the server asks for a new generation.
-_RENEW = """new Promise((resolve) => {
-  shared.on("generation", resolve);
-  const id = document.querySelector("[data-document]").dataset.document;
-  const socket = new WebSocket(`/file/document/${id}/socket`);
-  socket.onopen = () => socket.send('{"type": "hello", "tab": ""}');
-  socket.onmessage = () => socket.send('{"type": "differs"}');
-  shared.on("generation", () => socket.close());
-})"""
 
 
 def run_in_editor(page, expression):
@@ -77,9 +68,6 @@ class DocumentJourney(Journey):
     def type_at(self, page, key, text):
         text_box(page).press(key)
         page.keyboard.type(text)
-
-    def renew(self, page):
-        run_in_editor(page, _RENEW)
 
     @contextmanager
     def offline(self, visitor):

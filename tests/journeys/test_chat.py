@@ -5,23 +5,9 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE
-from tests.journeys.journey import PASSWORD, Journey
-from tests.web.api.case import basic
+from tests.journeys.chat_case import ChatCase, field, message, post, stored, texts
 
 _OFFLINE = "ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"
-POST_MANY = """async ([texts, thread]) => {
-  const channel = document.querySelector(".timeline").dataset.channel;
-  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  for (const text of texts) {
-    const body = JSON.stringify({id: crypto.randomUUID(), text, thread});
-    await fetch(`/chat/c/${channel}/messages`, {method: "POST", headers, body});
-  }
-}"""
-_MARK_READ = """async (message) => {
-  const channel = document.querySelector(".timeline").dataset.channel;
-  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
-  await fetch(`/chat/c/${channel}/read`, {method: "POST", headers, body: JSON.stringify({message})});
-}"""
 # Scrolls to one end, and returns how far a visible message moves when the next page is added there.
 _JUMP_AT_END = """async (isTop) => {
   const list = document.querySelector(".messages");
@@ -37,58 +23,12 @@ _JUMP_AT_END = """async (isTop) => {
 }"""
 
 
-def field(place):
-    return place.locator(".message-writing textarea").first
-
-
-def post(place, text):
-    field(place).fill(text)
-    field(place).press("Enter")
-
-
-def stored(place):
-    return place.locator(".message[data-id]:visible")
-
-
-def message(place, text):
-    return stored(place).filter(has_text=text).first
-
-
-def texts(place):
-    return stored(place).locator(".message-content")
-
-
-def choose(place, text, action):
-    message(place, text).locator(".message-content").click()
-    place.get_by_role("button", name="More actions").click()
-    place.locator("#message-menu").get_by_role("button", name=action).click()
-
-
-def press_on_last(place, key):
-    field(place).press("Shift+Tab")
-    place.keyboard.press("ArrowUp")
-    stored(place).last.press(key)
-
-
-class ChatJourney(Journey):
-    def meet(self, *names):
-        """Return users on different frontends, who have opened a new channel."""
-        visitors = []
-        for number, name in enumerate(names, 1):
-            url = self.cluster.frontend_url(number)
-            visitor = self.new_user(name, at=f"{url}/login")
-            api, headers = f"{url}/api/v1/chat/channels", {"authorization": basic(name, PASSWORD)}
-            if visitors:
-                path, body = f"{api}/{names[0]}/messages", {"text": "joined"}
-            else:
-                path, body = api, {"name": name}
-            self.assertTrue(visitor.context.request.post(path, data=body, headers=headers).ok)
-            visitor.page.goto(f"{url}/chat/c/{names[0]}")
-            visitors.append(visitor)
-        return visitors
-
+class ChatJourney(ChatCase):
     def test_a_conversation_takes_few_positions_and_none_is_lost(self):
-        rosa, sam = (each.page for each in self.meet("rosa", "sam"))
+        writer = self.with_channel("rosa", self.cluster.frontend_url(1))
+        reader = self.new_user("sam", self.cluster.frontend_url(2))
+        self.say("sam", "rosa", "joined")
+        sam = self.open_channel(reader, "rosa")
         sam.clock.install()
         sent = []
         sam.on(
@@ -96,7 +36,7 @@ class ChatJourney(Journey):
         )
 
         def write(text):
-            post(rosa, text)
+            self.say("rosa", "rosa", text)
             expect(message(sam, text)).to_be_in_viewport()
             sam.clock.run_for(100)
             return message(sam, text).get_attribute("data-id")
@@ -112,6 +52,7 @@ class ChatJourney(Journey):
         with sam.expect_response(is_stored(last)):
             sam.evaluate("dispatchEvent(new Event('blur'))")
         # The fake clock hides that a page was reloaded.
+        rosa = self.open_channel(writer)
         post(sam, "Before a reload")
         expect(message(rosa, "Before a reload")).to_be_in_viewport()
         rosa.reload()
@@ -123,60 +64,9 @@ class ChatJourney(Journey):
         expect(sam.locator(".timeline")).to_have_count(0)
         expect(sam.locator(f".channel-link[data-id={channel}] [data-count]")).to_have_text("0")
 
-    def test_conversation(self):
-        """Each one sees at once what the other one writes and changes, also after a lost connection."""
-        visitor, other = self.meet("carl", "dora")
-        carl, dora = visitor.page, other.page
-        post(carl, "The freezer is warn <b>&amp;amp;")
-        expect(message(dora, "The freezer is warn <b>&amp;")).to_be_visible()
-        field(carl).press("ArrowUp")
-        carl.get_by_label("Edit message").fill("The freezer is warm")
-        carl.keyboard.press("Enter")
-        expect(message(dora, "is warm")).to_contain_text("(edited)")
-        expect(field(carl)).to_be_focused()
-
-        press_on_last(dora, "t")
-        post(dora.locator(".side-panel"), "Which one?")
-        carl.get_by_role("link", name="1 reply").click()
-        expect(texts(carl.locator(".side-panel"))).to_have_text(
-            ["The freezer is warm", "Which one?"]
-        )
-        self.check_page(visitor)
-        carl.go_back()
-        expect(carl.locator(".side-panel")).to_have_count(0)
-        dora.keyboard.press("Escape")
-
-        # The first message is stored, but neither the response nor the second message gets through.
-        def cut_off(route):
-            if "first" in route.request.post_data:
-                route.fetch()
-            route.abort()
-
-        with visitor.ignoring(*_OFFLINE):
-            carl.route("**/messages", cut_off)
-            post(carl, "first")
-            post(carl, "second")
-            expect(carl.locator(".is-waiting", has_text="second")).to_contain_text("Not sent yet")
-            expect(message(dora, "first")).to_be_visible()
-            carl.reload()
-            carl.unroute("**/messages")
-            for page in (carl, dora):
-                expect(texts(page)).to_have_text(
-                    ["joined", "The freezer is warm", "first", "second"]
-                )
-        expect(carl.locator(".is-waiting")).to_have_count(0)
-
-        choose(carl, "first", "Delete")
-        carl.get_by_role("button", name="Undo").click()
-        choose(carl, "second", "Delete")
-        carl.reload()
-        for page in (carl, dora):
-            expect(texts(page)).to_have_text(["joined", "The freezer is warm", "first"])
-
     def test_typing_goes_to_the_field(self):
         """After a click on a message, the letters of a sentence must not pin, edit and delete it."""
-        idris = self.meet("idris")[0].page
-        expect(field(idris)).to_be_focused()
+        idris = self.open_channel(self.with_channel("idris"))
         idris.keyboard.type("one\n")
         message(idris, "one").locator(".message-content").click()
         idris.keyboard.press("Backspace")
@@ -187,125 +77,54 @@ class ChatJourney(Journey):
         idris.keyboard.type("really")
         expect(field(idris)).to_have_value("really")
 
-    def test_another_tab_sends_what_a_closed_one_has_left(self):
-        (visitor,) = self.meet("jens")
-        other = visitor.context.new_page()
-        other.route("**/messages", lambda route: route.abort())
-        with visitor.ignoring(*_OFFLINE):
-            other.goto(visitor.page.url)
-            post(other, "left behind")
-            expect(other.locator(".is-waiting")).to_contain_text("Not sent yet")
-            other.close()
-        expect(texts(visitor.page)).to_have_text(["left behind"])
-
-    def test_enter_chooses_what_was_meant(self):
-        (visitor,) = self.meet("kasimir")
-        kasimir = visitor.page
-        for name in ("lorenz", "moritz"):
-            self.new_user(name)
-        api, headers = (
-            f"{self.origin(visitor)}/api/v1/chat",
-            {"authorization": basic("kasimir", PASSWORD)},
-        )
-        send = kasimir.request.post
-        self.assertTrue(send(f"{api}/channels", data={"name": "27-kasimir"}, headers=headers).ok)
-        three = send(f"{api}/conversations", data={"people": ["lorenz", "moritz"]}, headers=headers)
-        send(f"{api}/channels/{three.json()['id']}/messages", data={"text": "hi"}, headers=headers)
-        kasimir.reload()
-
-        field(kasimir).press_sequentially("issue #27")
-        expect(kasimir.get_by_role("option", name="27-kasimir")).to_be_visible()
-        kasimir.keyboard.press("Enter")
-        expect(texts(kasimir)).to_have_text(["issue #27"])
-
-        kasimir.keyboard.press("Control+k")
-        kasimir.keyboard.type("lorenz\n")
-        expect(kasimir.get_by_role("heading", level=1)).to_contain_text("lorenz")
-        expect(kasimir.get_by_role("heading", level=1)).not_to_contain_text("moritz")
-
-    def test_reactions_pins_links_and_refusals(self):
-        visitor, other = self.meet("emil", "fritz")
-        emil, fritz = visitor.page, other.page
-        post(emil, "Lunch?")
-        expect(message(fritz, "Lunch?")).to_be_visible()
-        press_on_last(fritz, "r")
-        fritz.keyboard.type("pizza")
-        fritz.get_by_text("🍕").first.click()
-        emil.get_by_role("button", name="🍕 1", pressed=False).click()
-        expect(fritz.get_by_role("button", name="🍕 2", pressed=True)).to_be_visible()
-
-        fritz.locator("[data-pins]").click()
-        expect(fritz.get_by_text("Nothing is pinned.")).to_be_visible()
-        choose(emil, "Lunch?", "Pin")
-        expect(texts(fritz.locator(".pins"))).to_have_text(["Lunch?"])
-        self.check_page(other)
-
-        choose(fritz, "Lunch?", "Mark as unread")
-        expect(fritz.locator(".new-line + .message")).to_contain_text("Lunch?")
-        fritz.reload()
-        expect(fritz.locator(".new-line + .message")).to_contain_text("Lunch?")
-
-        with visitor.ignoring("429"):
-            refusal = {"status": 429, "json": {"error": "Too fast."}}
-            emil.route("**/messages", lambda route: route.fulfill(**refusal), times=1)
-            post(emil, "precious")
-            expect(emil.get_by_role("alert").filter(has_text="Too fast.")).to_be_visible()
-            expect(field(emil)).to_have_value("precious")
-
-        root = message(emil, "Lunch?").get_attribute("data-id")
-        emil.evaluate(POST_MANY, [[f"reply {number}." for number in range(80)], root])
-        emil.get_by_role("link", name="80 replies").click()
-        link = message(emil, "reply 31.").locator(".message-time").get_attribute("href")
-        fritz.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        fritz.goto(self.origin(other) + link)
-        expect(fritz.locator(".side-panel .is-linked", has_text="reply 31.")).to_be_in_viewport()
+    def test_a_link_leads_to_a_reply_on_a_phone(self):
+        visitor = self.with_channel("emil")
+        root = self.say("emil", "emil", "Lunch?")["id"]
+        replies = [self.say("emil", "emil", f"reply {x}.", thread=root) for x in range(80)]
+        page = self.open_channel(visitor)
+        page.get_by_role("link", name="80 replies").click()
+        link = message(page, "reply 31.").locator(".message-time").get_attribute("href")
+        self.assertIn(replies[31]["id"], link)
+        page.goto(self.origin(visitor) + "/healthz")
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        page.goto(self.cluster.url.rstrip("/") + link)
+        expect(page.locator(".side-panel .is-linked", has_text="reply 31.")).to_be_in_viewport()
 
     def test_history_loads_without_jumps_in_a_bounded_list(self):
-        visitor, other = self.meet("gerd", "hugo")
-        gerd, hugo = visitor.page, other.page
+        visitor = self.with_channel("gerd")
+        self.add_accounts("hugo")
+        self.say("hugo", "gerd", "joined")
+        gerd, lines = self.open_channel(visitor), [f"n{number}" for number in range(400)]
         with visitor.ignoring(*_OFFLINE):
             visitor.context.set_offline(True)
-            hugo.evaluate(POST_MANY, [[f"n{number}" for number in range(100)], ""])
+            self.say("hugo", "gerd", *lines[:100], frontend=2)
             visitor.context.set_offline(False)
-            expect(texts(gerd)).to_have_text(["joined", *(f"n{number}" for number in range(100))])
-        gerd.evaluate(POST_MANY, [[f"n{number}" for number in range(100, 200)], ""])
+            expect(texts(gerd)).to_have_text(["joined", *lines[:100]])
+        gerd.goto(self.origin(visitor) + "/healthz")
         # Each frontend has its own limit for a sender.
-        urls = gerd.url, hugo.url
-        for page, url, first in ((gerd, urls[1], 200), (hugo, urls[0], 300)):
-            page.goto(url)
-            page.evaluate(POST_MANY, [[f"n{number}" for number in range(first, first + 100)], ""])
-        # The page stores its position later, and a channel opens at the first unread message.
-        gerd.evaluate(_MARK_READ, message(gerd, "n399").get_attribute("data-id"))
-        gerd.reload()
+        self.say("gerd", "gerd", *lines[100:200])
+        self.say("gerd", "gerd", *lines[200:300], frontend=2)
+        last = self.say("hugo", "gerd", *lines[300:])
+        # A channel opens at the first unread message.
+        self.api("gerd", "chat/channels/gerd/read", "PUT", last_read=last["id"])
+        self.open_channel(visitor)
         expect(stored(gerd)).to_have_count(50)
-        while gerd.get_by_role("link", name="Older messages").count():
+        while gerd.locator("a:visible", has_text="Older messages").count():
             self.assertLess(gerd.evaluate(_JUMP_AT_END, True), 1.5)
         expect(texts(gerd)).to_have_text(["joined", *(f"n{number}" for number in range(299))])
 
+        newer = gerd.locator("button:visible", has_text="New messages")
         # As when an image above the view is loaded
         seen = message(gerd, "n100")
         seen.scroll_into_view_if_needed()
         gerd.evaluate("new Promise(requestAnimationFrame)")
         top = seen.bounding_box()["y"]
         message(gerd, "joined").evaluate("(message) => { message.style.height = '400px'; }")
-        post(hugo, "newest")
-        expect(gerd.get_by_role("button", name="New messages")).to_be_visible()
+        self.say("hugo", "gerd", "newest", frontend=2)
+        expect(newer).to_be_visible()
         self.assertAlmostEqual(seen.bounding_box()["y"], top, delta=1.5)
 
         self.assertLess(gerd.evaluate(_JUMP_AT_END, False), 1.5)
         expect(texts(gerd)).to_have_text([f"n{number}" for number in range(49, 349)])
-        gerd.get_by_role("button", name="New messages").click()
+        newer.click()
         expect(message(gerd, "newest")).to_be_in_viewport()
-
-    def test_drafts_are_private(self):
-        """Drafts are not shown to another user of the same tab."""
-        url = self.cluster.frontend_url(1)
-        ilka = self.new_user("ilka", at=f"{url}/login")
-        ilka.page.goto(f"{url}/chat")
-        field(ilka.page).fill("for ilka's eyes")
-        ilka.page.reload()
-        expect(field(ilka.page)).to_have_value("for ilka's eyes")
-        self.log_out(ilka.page)
-        self.sign_up(ilka, "ines")
-        ilka.page.goto(f"{url}/chat")
-        expect(field(ilka.page)).to_have_value("")

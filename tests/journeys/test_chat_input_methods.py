@@ -1,19 +1,11 @@
 """Writing in chat with an input method."""
 
-# ruff: noqa: RUF001
-
 from playwright.sync_api import expect
 
-from tests.journeys.journey import Journey
+from tests.journeys.chat_case import ChatCase
 
 
-class InputMethodTests(Journey):
-    def open_channel(self, name):
-        writer = self.new_user(name)
-        self.cluster.penncloud("channel", "create", name, "--members", name)
-        writer.page.goto(f"{self.origin(writer)}/chat/c/{name}")
-        return writer.page, writer.page.get_by_role("textbox", name="Message", exact=True)
-
+class InputMethodTests(ChatCase):
     def compose(self, page, text):
         """Press Enter during a composition, and after its end as Safari reports it."""
         session = page.context.new_cdp_session(page)
@@ -26,8 +18,8 @@ class InputMethodTests(Journey):
         session.send("Input.dispatchKeyEvent", enter | {"windowsVirtualKeyCode": 229})
 
     def test_enter_of_a_composition_neither_sends_nor_chooses(self):
-        page, field = self.open_channel("ime-enter")
-        field.focus()
+        page = self.open_channel(self.with_channel("ime-enter"))
+        field = page.get_by_role("textbox", name="Message", exact=True)
         self.compose(page, "你好")
         expect(field).to_have_value("你好")
         page.get_by_role("button", name="Insert an emoji").click()
@@ -40,14 +32,3 @@ class InputMethodTests(Journey):
         expect(field).to_have_value("你好🎉")
         field.press("Enter")
         expect(page.locator(".messages .message-text")).to_have_text(["你好🎉"])
-
-    def test_wide_signs_are_completed(self):
-        page, field = self.open_channel("ime-wide")
-        for typed, option, completed in (
-            ("请＠ime-wi", "ime-wide", "请@ime-wide "),
-            ("见＃ｇｅｎｅｒ", "general", "见#general "),
-            ("好 ：tad", ":tada:", "好 🎉 "),
-        ):
-            field.fill(typed)
-            page.get_by_role("option", name=option).click()
-            expect(field).to_have_value(completed)

@@ -2,55 +2,30 @@
 
 from __future__ import annotations
 
-import json
-import re
-
 from playwright.sync_api import expect
 
-from tests.journeys.journey import PASSWORD, Journey
+from tests.journeys.chat_case import ChatCase, choose, field, message, post, press_on_last, stored
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
-from tests.journeys.test_chat import choose, message, post, press_on_last, stored
-from tests.web.api.case import basic
 
 
-class ViewsJourney(Journey):
-    def api(self, visitor, path, method="POST", part="chat", **body):
-        url = f"{self.cluster.url.rstrip('/')}/api/v1/{part}/{path}"
-        headers = {
-            "authorization": basic(visitor.name, PASSWORD),
-            "content-type": "application/json",
-        }
-        response = visitor.context.request.fetch(
-            url, method=method, data=json.dumps(body), headers=headers
-        )
-        self.assertTrue(response.ok, response.text())
-        return response.json() if response.body() else None
-
-    def meet(self, first, second):
-        """Return two users in a channel with the name of the first, who has written "Plan" there."""
-        one, other = self.new_user(first), self.new_user(second)
-        self.api(one, "channels", name=first)
-        self.api(other, f"channels/{first}/messages", text="Hello")
-        root = self.api(one, f"channels/{first}/messages", text="Plan")
-        return one, other, root
-
-    def go(self, visitor, path):
-        visitor.page.goto(self.cluster.url.rstrip("/") + path)
-
+class ViewsJourney(ChatCase):
     def test_a_reply_marks_its_channel_and_is_read_in_threads(self):
-        tara, ugo, root = self.meet("tara", "ugo")
-        page, replies = tara.page, "channels/tara/messages"
-        self.api(tara, "channels/tara/read", "PUT")
-        self.go(tara, "/chat/channels")
+        tara = self.with_channel("tara")
+        page = tara.page
+        self.add_accounts("ugo")
+        self.say("ugo", "tara", "Hello")
+        root = self.say("tara", "tara", "Plan")
+        self.api("tara", "chat/channels/tara/read", "PUT")
+        page.goto(self.origin(tara) + "/chat/channels")
         channel = page.locator("#channels").get_by_role("link", name="tara")
         expect(channel).to_have_accessible_name("tara")
         tara.slow_down()
-        self.api(ugo, replies, text="@tara look", thread=root["id"])
+        self.say("ugo", "tara", "@tara look", thread=root["id"])
         expect(channel).to_have_accessible_name("tara new replies")
         threads = page.get_by_role("link", name="Threads 1 new")
         threads.click()
         expect(page.locator(".message-card")).to_contain_text("1 new")
-        self.api(ugo, replies, text="And this", thread=root["id"])
+        self.say("ugo", "tara", "And this", thread=root["id"])
         expect(page.locator(".message-card")).to_contain_text("2 new")
         self.check_page(tara)
         page.get_by_role("button", name="Mark as read").press("Enter")
@@ -68,90 +43,80 @@ class ViewsJourney(Journey):
         expect(stored(panel)).to_have_count(4)
         self.check_page(tara)
 
-    def test_messages_are_saved_and_forwarded_by_keys(self):
-        vito, wanda, _ = self.meet("vito", "wanda")
-        page = vito.page
-        self.go(vito, "/chat/c/vito")
-        vito.slow_down()
-        notice = page.locator("[data-notice]")
-        press_on_last(page, "s")
-        expect(notice).to_contain_text("Saved for later")
-        choose(page, "Hello", "Remind me")
-        vito.check_accessibility()
-        page.get_by_role("button", name="Tomorrow").click()
-        expect(notice).to_contain_text("You will be reminded on")
+    def test_a_channel_and_its_tools_are_accessible(self):
+        vito = self.with_channel("vito")
+        self.add_accounts("wanda")
+        hello = self.say("wanda", "vito", "Hello")
+        self.say("vito", "vito", "A reply", thread=hello["id"])
+        channel = "chat/channels/vito"
+        self.api("wanda", f"{channel}/messages/{hello['id']}", "PATCH", text="Hello!")
+        self.api("vito", f"{channel}/messages/{hello['id']}/reactions/pizza", "PUT")
+        self.api("vito", f"{channel}/pins/{hello['id']}", "PUT")
+        self.say("vito", "vito", f"Ask @wanda about {self.origin(vito)}{hello['url']}")
+        self.api("wanda", "chat/channels", name="vito-plans", private=True)
+        self.api("wanda", "chat/channels/vito-plans/members/vito", "PUT")
+        self.say("wanda", "vito-plans", "At dawn")
+        page = self.open_channel(vito)
+        keys = page.keyboard
+        listed = page.locator("#channels").get_by_role("link", name="vito-plans")
+        expect(listed).to_have_accessible_name("vito-plans 1 unread")
+        expect(page.locator(".link-preview")).to_contain_text("Hello!")
+        page.get_by_role("link", name="1 reply").click()
+        field(page.locator(".side-panel")).fill("unsent")
+        page.locator("[data-pins]").click()
+        expect(page.locator(".pins")).to_contain_text("Hello!")
+        expect(message(page, "Hello!")).to_contain_text("Draft of a reply")
+        self.check_page(vito)
+        page.locator("[data-close-panel]").click()
+
+        card = page.get_by_role("dialog", name="Profile")
+        message(page, "Ask").focus()
+        keys.press("Tab")
+        keys.press("Enter")
+        expect(card.get_by_role("link", name="Edit profile")).to_be_visible()
+        keys.press("Escape")
+        expect(message(page, "Ask").locator(".author")).to_be_focused()
+        message(page, "Ask").get_by_text("@wanda").click()
+        expect(card).to_contain_text("wanda@")
+        self.check_page(vito)
+        keys.press("Escape")
+
+        keys.press("Control+k")
+        keys.type("plans")
+        expect(page.get_by_role("option", name="vito-plans")).to_be_visible()
+        self.check_page(vito)
+        keys.press("Escape")
 
         press_on_last(page, "f")
-        page.keyboard.type("wanda")
+        keys.type("wanda")
         expect(page.get_by_role("option").first).to_contain_text("wanda")
         vito.check_accessibility()
-        page.keyboard.press("Enter")
+        keys.press("Enter")
         expect(page.get_by_label("Note")).to_be_focused()
         vito.check_accessibility()
-        page.keyboard.type("For you\n")
-        expect(notice).to_contain_text("Forwarded to wanda")
-        self.go(wanda, "/chat/with/vito")
-        expect(message(wanda.page, "For you").locator("blockquote")).to_contain_text("Plan")
-
+        keys.press("Escape")
+        choose(page, "Hello!", "Remind me")
+        vito.check_accessibility()
+        page.get_by_role("button", name="Tomorrow").click()
+        expect(page.locator("[data-notice]")).to_contain_text("You will be reminded on")
         page.get_by_role("link", name="Saved").click()
-        cards = page.locator(".message-card:visible")
-        expect(cards).to_contain_text(["Reminder:", "Plan"])
+        expect(page.locator(".message-card:visible")).to_contain_text(["Reminder:"])
         self.check_page(vito)
-        with page.expect_response("**/chat/saved/remove"):
-            cards.first.get_by_role("button", name="Done").press("Enter")
-        expect(cards.get_by_role("button", name="Done")).to_be_focused()
-        with page.expect_response(lambda x: x.url.endswith("/saved") and x.request.method == "GET"):
-            page.keyboard.press("z")
-        page.reload()
-        expect(cards).to_contain_text(["Reminder:", "Plan"])
-
-        page.locator("#channels").get_by_role("link", name="vito").click()
-        marks = page.locator(".saved-mark")
-        expect(marks).to_have_text(["Saved, with a reminder", "Saved"])
-        choose(page, "Hello", "Remove from Saved")
-        expect(marks).to_have_text(["Saved"])
-        with page.expect_response(lambda x: x.url.endswith("/saved")):
-            page.keyboard.press("z")
-        page.reload()
-        expect(marks).to_have_text(["Saved, with a reminder", "Saved"])
-
-    def test_a_link_has_a_preview_only_for_those_who_may_see_it(self):
-        xena, yves, root = self.meet("xena", "yves")
-        self.api(xena, "channels", name="xena-private", private=True)
-        secret = self.api(xena, "channels/xena-private/messages", text="Salaries")
-        for each in (xena, yves):
-            self.go(each, "/chat/c/xena")
-        origin = self.origin(xena)
-        post(xena.page, f"See {origin}{secret['url']} and {origin}{root['url']}")
-        expect(xena.page.locator(".link-preview")).to_contain_text(["Salaries", "Plan"])
-        expect(yves.page.locator(".link-preview")).to_have_text(["xena in #xena Plan"])
-        self.check_page(xena)
-        xena.page.locator(".link-preview").first.click()
-        expect(message(xena.page, "Salaries")).to_be_focused()
 
     def test_the_addresses_of_an_event_have_previews_for_readers_of_its_calendar(self):
-        zora, zeno, _ = self.meet("zora-plans", "zeno-reads")
+        zora, zeno = self.with_channel("zora-plans"), self.new_user("zeno-reads")
         page = zora.page
         CalendarCase.store(self, zora, "Tea", "DTSTART:20370304T100000", "DURATION:PT1H")
-        self.api(zora, "default/shares/zeno-reads", "PUT", "calendars", right="read")
+        self.api(zora.name, "calendars/default/shares/zeno-reads", "PUT", right="read")
         zora.context.grant_permissions(["clipboard-read", "clipboard-write"])
-        self.go(zora, WEEK)
+        page.goto(self.origin(zora) + WEEK)
         page.get_by_role("button", name="Tea").click()
         page.get_by_role("link", name="Copy link").click()
         expect(page.get_by_text("Link copied")).to_be_visible()
         copied = page.evaluate("navigator.clipboard.readText()")
         page.goto(copied)
         expect(page).to_have_url(copied)
-        for each in (zora, zeno):
-            self.go(each, "/chat/c/zora-plans")
-        post(page, f"See {copied}")
+        self.say(zeno.name, zora.name, "Hello")
+        self.say(zora.name, zora.name, f"See {copied}")
+        self.open_channel(zeno, zora.name)
         expect(zeno.page.locator(".link-preview")).to_contain_text("Tea")
-
-    def test_the_profile_card_has_the_clock_of_the_browser(self):
-        wanda, walt, _ = self.meet("wanda-far", "walt-near")
-        self.api(wanda, "profile", "PATCH", "account", time_zone="Asia/Kolkata")
-        self.go(walt, "/chat/c/wanda-far")
-        message(walt.page, "Plan").locator(".author").click()
-        expect(walt.page.get_by_role("dialog", name="Profile")).to_contain_text(
-            re.compile(r"\d:\d\d\s[AP]M local time \(Kolkata\)")
-        )

@@ -5,7 +5,7 @@ from io import BytesIO
 from PIL import Image
 from playwright.sync_api import expect
 
-from tests.journeys.journey import PASSWORD, Journey
+from tests.journeys.chat_case import ChatCase
 
 PASTE = """(field, bytes) => {
   const clipboardData = new DataTransfer();
@@ -14,15 +14,11 @@ PASTE = """(field, bytes) => {
 }"""
 
 
-class ChatWritingTests(Journey):
+class ChatWritingTests(ChatCase):
     def test_message_with_a_mention_code_and_a_picture(self):
-        writer = self.new_user("wilma-writes")
-        page = writer.page
-        self.cluster.penncloud("user", "add", "otto-outside", stdin=PASSWORD.encode() + b"\n")
-        self.cluster.penncloud(
-            "channel", "create", "wilmas-lab", "--private", "--members", "wilma-writes"
-        )
-        page.goto(f"{self.origin(writer)}/chat/c/wilmas-lab")
+        writer = self.with_channel("wilma-writes", private=True)
+        self.add_accounts("otto-outside")
+        page = self.open_channel(writer)
         field = page.get_by_role("textbox", name="Message", exact=True)
 
         field.press_sequentially("@otto-o")
@@ -30,7 +26,9 @@ class ChatWritingTests(Journey):
         writer.check_accessibility()
         field.press("Enter")
         expect(page.get_by_text("otto-outside cannot see this channel")).to_be_visible()
-        field.press_sequentially("**cold** :snowfl")
+        for word in ("cold", " :snowfl"):
+            field.press("Control+b")
+            field.press_sequentially(word)
         page.get_by_role("option", name=":snowflake:").click()
         page.get_by_role("button", name="Insert an emoji").click()
         page.get_by_label("Search emoji").fill("tada")
@@ -60,6 +58,14 @@ class ChatWritingTests(Journey):
         field.press("Enter")
         expect(message).to_have_count(2)
         self.assertEqual(message.last.locator(".message-text p").inner_text(), "  if a:\n    b")
+
+        field.fill("https://example.org/")
+        for key in ("Control+a", "Control+x"):
+            field.press(key)
+        field.fill("minutes")
+        for key in ("Control+Shift+ArrowLeft", "Control+v"):
+            field.press(key)
+        expect(field).to_have_value("[minutes](https://example.org/)")
 
         field.fill("x" * 4002)
         field.press("Enter")

@@ -92,7 +92,6 @@ class MailJourney(MailCase):
         self.check_page(mona)
         if swaks := shutil.which("swaks"):
             self.send_by_swaks(swaks, "mona@penncloud", "By swaks")
-            mona.page.goto(self.origin(mona) + "/mail")
             expect(self.line(mona.page, "By swaks")).to_be_visible()
 
     def test_reading_a_conversation(self) -> None:
@@ -195,34 +194,6 @@ class MailJourney(MailCase):
         page.goto(self.origin(waldtraut) + "/mail/drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
 
-    def test_recipients_of_a_reply_can_be_changed(self) -> None:
-        sven = self.new_user("sven")
-        page = sven.page
-        self.deliver("sven@penncloud", ["Question"])
-        self.open(sven, "Question")
-        page.goto(page.url + "/reply")  # the form on a page of its own
-        page.get_by_role("link", name="Edit recipients").click()
-        page.get_by_label("To", exact=True).fill("sven")
-        page.get_by_role("button", name="Send").click()
-        expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
-        self.open(sven, "Re: Question")
-
-    def test_older_continues_after_the_last_message_shown(self) -> None:
-        """The link "Older" skips no message, even if new mail has pushed messages off the open page."""
-        paul = self.new_user("paul")
-        page = paul.page
-        subjects = [f"Message {number}." for number in range(55)]
-        self.deliver("paul@penncloud", subjects[:52])
-        page.goto(self.origin(paul) + "/mail")
-        expect(self.line(page, subjects[51])).to_be_visible()
-        self.deliver("paul@penncloud", subjects[52:])
-        expect(self.line(page, subjects[54])).to_be_visible()  # without a reload
-        seen = page.locator(".message-list .message-row").count()
-        page.get_by_role("link", name="Older").click()
-        expect(self.line(page, subjects[0])).to_be_visible()
-        seen += page.locator(".message-list .message-row").count()
-        self.assertEqual(seen, len(subjects))
-
     def test_organizing_with_the_keyboard(self) -> None:
         """Archive, undo, star and move, with the focus in the list."""
         rita = self.new_user("rita")
@@ -241,8 +212,8 @@ class MailJourney(MailCase):
         expect(star).to_have_count(1)
         press("e")
         expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
-        self.check_page(rita)
         expect(self.line(page, "Three")).to_have_count(0)
+        self.check_page(rita)
         page.get_by_role("button", name="Undo").click()
         expect(self.line(page, "Three")).to_be_visible()
         expect(star).to_have_count(1)

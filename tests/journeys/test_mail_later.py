@@ -13,46 +13,8 @@ from tests.web.mail.test_actions import ONE_CLICK, with_picture
 
 
 class MailLaterJourney(MailCase):
-    def expect_rows(self, page: Page, subjects: str) -> None:
-        patterns = [re.compile(f"{each}$") for each in subjects]
-        expect(page.locator(".message-row .subject")).to_have_text(patterns)
-
     def open_folder(self, page: Page, name: str) -> None:
         page.locator(".mail-folders").get_by_role("link", name=name).click()
-
-    def test_snoozing_by_keys_on_a_slow_network(self) -> None:
-        visitor = self.new_user("dozing")
-        page = visitor.page
-        self.deliver("dozing@penncloud", list("CBA"))
-        self.open(visitor, "A")
-        visitor.slow_down()
-        page.keyboard.type("jb")
-        expect(page.get_by_role("dialog", name="Snooze until")).to_be_visible()
-        self.check_page(visitor)
-        page.keyboard.type("\nk")
-        self.expect_rows(page, "AC")
-        page.keyboard.press("z")
-        self.expect_rows(page, "ABC")
-
-        self.line(page, "C").click()
-        page.locator("#changes").get_by_role("button", name="Snooze").click()
-        with visitor.ignoring("422"):
-            page.get_by_label("Another time").fill("2020-01-01T08:00")
-            page.keyboard.press("Enter")
-            expect(page.get_by_text("This time has passed.")).to_be_visible()
-            self.expect_rows(page, "ABC")
-            expect(page.get_by_role("heading", name="C", exact=True)).to_be_visible()
-        page.keyboard.press("b")
-        page.get_by_role("button", name="Tomorrow").click()
-        self.expect_rows(page, "AB")
-
-        self.open_folder(page, "Snoozed")
-        self.expect_rows(page, "C")
-        expect(page.locator(".message-row")).to_contain_text(re.compile("Until .*8:00"))
-        self.line(page, "C").click()
-        page.locator("#changes").get_by_role("button", name="Unsnooze").click()
-        self.open_folder(page, "Inbox")
-        self.expect_rows(page, "ABC")
 
     def test_a_reply_is_scheduled_edited_and_sent(self) -> None:
         visitor = self.new_user("planning")
@@ -63,6 +25,10 @@ class MailLaterJourney(MailCase):
             )
             smtp.sendmail("nils@example.org", "planning@penncloud", text)
         self.open(visitor, "A")
+        page.keyboard.press("b")
+        expect(page.get_by_role("dialog", name="Snooze until")).to_be_visible()
+        self.check_page(visitor)
+        page.keyboard.press("Escape")
         page.keyboard.type("rGood morning")
         form = self.reply_form(page)
         expect(form.locator("#editor")).to_contain_text("Good morning")

@@ -4,34 +4,23 @@ from __future__ import annotations
 
 import re
 
-from playwright.sync_api import Page, Route, expect
+from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE, intercept
+from tests.journeys.browser import PHONE
 from tests.journeys.mail_case import MailCase
 
 
 class MailListJourney(MailCase):
     def test_messages_open_next_to_the_list(self) -> None:
-        """The address, back, forward and reloading work, and `j` and `k` go through the messages."""
+        """The reading pane can be turned off."""
         ute = self.new_user("ute")
-        page, press = ute.page, ute.page.keyboard.press
+        page = ute.page
         self.deliver("ute@penncloud", ["One", "Two", "Three"])
         page.goto(self.origin(ute) + "/mail")
         self.line(page, "Three").click()
         self.expect_message(page, "Three", 3)
         self.check_page(ute)
-        press("j")
-        self.expect_message(page, "Two", 2)
-        press("k")
-        self.expect_message(page, "Three", 3)
-        page.go_back()
-        self.expect_message(page, "Two", 2)
-        page.go_forward()
-        self.expect_message(page, "Three", 3)
-        page.reload()
-        self.expect_message(page, "Three", 3)
-        press("u")
-        self.expect_only_list(page)
+        expect(self.line(page, "Two")).to_be_visible()
 
         page.goto(self.origin(ute) + "/mail/settings")
         page.get_by_role("button", name="Turn off").first.click()
@@ -39,32 +28,6 @@ class MailListJourney(MailCase):
         self.line(page, "Two").click()
         expect(page.get_by_role("heading", name="Two")).to_be_visible()
         expect(self.line(page, "Two")).not_to_be_visible()
-
-    def test_next_message_opens_after_archiving(self) -> None:
-        """After the last one, only the list is left. The back button does not lead to archived messages."""
-        tom = self.new_user("tom")
-        page = tom.page
-        self.deliver("tom@penncloud", ["One", "Two", "Three"])
-        page.goto(self.origin(tom) + "/mail")
-        self.line(page, "Three").click()
-        self.expect_message(page, "Three", 3)
-        self.line(page, "Two").click()
-        self.expect_message(page, "Two", 2)
-        page.keyboard.press("e")
-        expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
-        self.expect_message(page, "One", 1)
-        expect(page.locator(".message-row a:focus .subject")).to_contain_text("One")
-        page.keyboard.press("e")
-        self.expect_message(page, "Three", 3)
-        page.get_by_role("button", name="Undo").click()
-        self.expect_message(page, "One", 4)
-        self.line(page, "Three").click()
-        self.expect_message(page, "Three", 3)
-        page.locator("#changes").get_by_role("button", name="Archive").click()
-        self.expect_message(page, "One", 4)
-        page.go_back()
-        page.go_back()  # This entry is that of "Three", which is now in Archive.
-        self.expect_only_list(page)
 
     def expect_only_list(self, page: Page) -> None:
         expect(page).to_have_url(re.compile("/mail$"))
@@ -92,7 +55,6 @@ class MailListJourney(MailCase):
         self.line(page, "Two").drag_to(archive)
         expect(page.get_by_text("2 messages moved to Archive.")).to_be_visible()
         expect(page.locator(".message-row")).to_have_count(1)
-        self.check_page(valentin)
         page.get_by_role("button", name="Undo").click()
         expect(page.locator(".message-row")).to_have_count(3)
         self.line(page, "Three").drag_to(archive)
@@ -148,33 +110,6 @@ class MailListJourney(MailCase):
         page.goto(self.origin(xenia) + "/mail")
         page.get_by_label("Select all").check()
         expect(page.get_by_role("button", name="Select all 120 messages")).to_be_visible()
-
-    def test_another_tab_has_moved_the_message(self) -> None:
-        visitor = self.new_user("twotabs")
-        page = visitor.page
-        self.deliver("twotabs@penncloud", ["One", "Two", "Three", "Four"])
-
-        def archive_one_first(route: Route) -> None:
-            first = (route.request.post_data_json or {})["messages"][:1]
-            answer = route.fetch(
-                post_data={"action": "move", "target": "archive", "messages": first}
-            )
-            self.assertTrue(answer.ok, answer.text())
-            route.continue_()
-
-        page.goto(self.origin(visitor) + "/mail")
-        intercept(page, "**/mail/change", archive_one_first)
-        page.locator(".message-row").first.get_by_role("checkbox").check()
-        page.keyboard.press("#")
-        expect(page.get_by_text("This message has already been moved or deleted.")).to_be_visible()
-        expect(page.get_by_role("button", name="Undo")).to_have_count(0)
-        expect(page.locator(".message-row")).to_have_count(3)
-        page.get_by_label("Select all").check()
-        page.keyboard.press("#")
-        expect(page.get_by_text("2 messages moved to Trash.")).to_be_visible()
-        page.unroute("**/mail/change")
-        page.get_by_role("button", name="Undo").click()
-        expect(page.locator(".message-row")).to_have_count(2)
 
     def test_message_has_a_page_of_its_own_on_a_phone(self) -> None:
         """A message page links to the list. After archiving, the back button shows the list too."""

@@ -7,7 +7,7 @@ import smtplib
 
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE, Visitor, intercept, wait_for
+from tests.journeys.browser import PHONE, Visitor, wait_for
 from tests.journeys.mail_case import MailCase
 from tests.journeys.test_chat_navigation import Held
 
@@ -32,67 +32,6 @@ class MailNavigationJourney(MailCase):
 
     def open_folder(self, page: Page, name: str) -> None:
         page.locator(".mail-folders").get_by_role("link", name=name).click()
-
-    def test_keys_and_buttons_act_on_the_chosen_message(self) -> None:
-        page = self.start("quick.keys", list("ABCDEFGH")).page
-        self.line(page, "A").click()
-        self.expect_open(page, "A")
-        page.keyboard.type("j#e!sj")
-        self.expect_rows(page, *"AEFGH")
-        self.expect_open(page, "F")
-        self.line(page, "H").click()
-        page.locator("#changes").get_by_role("button", name="Delete").click()
-        self.expect_open(page, "G")
-        page.keyboard.type("kU")
-        expect(page.locator(".conversation")).to_have_count(0)
-        for folder, subjects in (("Trash", "BH"), ("Archive", "C"), ("Junk", "D")):
-            self.open_folder(page, folder)
-            self.expect_rows(page, *subjects)
-        # These keys come before the list.
-        self.open_folder(page, "Sent")
-        page.keyboard.type("j#")
-        expect(page.get_by_text("No messages")).to_be_visible()
-        self.assertTrue(page.evaluate("window.isSamePage"))
-        self.open_folder(page, "Settings")  # The link waits for the server to have all actions.
-        page.wait_for_url("**/settings")
-        self.open_folder(page, "Inbox")
-        self.expect_rows(page, *"AEFG")
-        expect(page.locator(".message-row:has([aria-pressed=true]) .subject")).to_contain_text("E")
-        expect(page.locator(".message-row").nth(2)).to_have_class(re.compile("unread"))
-
-    def test_list_keeps_the_focus_and_takes_actions_back(self) -> None:
-        visitor = self.start("undoing", list("ABC"))
-        page = visitor.page
-        focused = page.locator(".message-row a:focus .subject")
-        page.keyboard.type("je")
-        expect(focused).to_contain_text("B")
-        # A returns with another address, and "#" waits for that.
-        page.keyboard.type("z#")
-        expect(page.get_by_text("1 message moved to Trash.")).to_be_visible()
-        self.expect_rows(page, *"BC")
-        self.open_folder(page, "Trash")
-        self.expect_rows(page, "A")
-        page.go_back()
-        held = []
-        intercept(page, "**/mail/change", lambda route: held.append(route))  # noqa: PLW0108
-        self.line(page, "B").locator("xpath=ancestor::a").focus()
-        page.keyboard.press("e")
-        self.expect_rows(page, "C")
-        with visitor.ignoring("status of 507"):
-            wait_for(page, lambda: held, "the request")
-            held[0].fulfill(status=507, json={"error": "The storage is full."})
-            expect(page.get_by_text("That did not work. The storage is full.")).to_be_visible()
-            self.expect_rows(page, *"BC")
-            expect(focused).to_contain_text("B")
-        self.check_page(visitor)
-
-    def test_reading_does_not_keep_the_user_on_the_page(self) -> None:
-        page = self.start("glancing", ["A"]).page
-        intercept(page, "**/mail/inbox/mark", lambda _: None)
-        with page.expect_request("**/mail/inbox/mark"):
-            self.line(page, "A").click()
-        self.open_folder(page, "Settings")
-        page.wait_for_url("**/settings")
 
     def test_phone_keeps_its_place(self) -> None:
         """Mail opens at the last message, and leaves it unread if it has become so meanwhile."""
@@ -160,27 +99,6 @@ class MailNavigationJourney(MailCase):
         expect(page.locator("#later li", has_text="You to")).to_contain_text("see you soon")
         self.open_folder(page, "Drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
-
-    def test_keys_after_compose_are_no_shortcuts(self) -> None:
-        page = self.start("composing", ["A"]).page
-        self.line(page, "A").click()
-        self.expect_open(page, "A")
-        # The page stays after the status 204, as it does until a slow response comes.
-        intercept(page, "**/mail/compose", lambda route: route.fulfill(status=204), times=1)
-        with page.expect_response("**/mail/compose"):
-            page.keyboard.press("c")
-        page.keyboard.type("eve")
-        self.expect_rows(page, "A")
-        page.keyboard.press("Escape")
-        page.keyboard.press("c")
-        page.wait_for_url("**/compose")
-        page.get_by_label("To", exact=True).fill("composing")
-        page.get_by_label("Subject").fill("Too soon")
-        page.keyboard.press("Control+Enter")
-        expect(page.get_by_text("Message sent.")).to_be_visible()
-        page.wait_for_load_state()
-        page.keyboard.press("z")
-        expect(page.get_by_label("Subject")).to_have_value("Too soon")
 
     def test_reply_is_sent_before_its_form_is_there(self) -> None:
         page = self.start("hurrying", ["A"]).page

@@ -1,4 +1,4 @@
-"""What is typed and pasted into a message in browsers: lists of recipients, reloads, directions and times."""
+"""What is typed into a message in browsers: reloads, directions and times."""
 
 from __future__ import annotations
 
@@ -9,14 +9,6 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
 
-_PASTE = """(input, text) => {
-  const clipboardData = new DataTransfer();
-  clipboardData.setData("text/plain", text);
-  input.focus();
-  input.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
-}"""
-_TAKES_ENTER = """(input, state) => !input.dispatchEvent(
-  new KeyboardEvent("keydown", { key: "Enter", bubbles: true, cancelable: true, ...state }))"""
 # Whether the text of a paragraph is nearer to its right edge.
 _IS_AT_THE_RIGHT = """(block) => {
   const range = document.createRange();
@@ -27,40 +19,6 @@ _IS_AT_THE_RIGHT = """(block) => {
 
 
 class TypingJourney(MailCase):
-    def test_pasted_rows_become_recipients(self):
-        rosalind = self.new_user("rosalind")
-        page = rosalind.page
-        page.goto(self.origin(rosalind) + "/mail/compose")
-        to = page.get_by_label("To", exact=True)
-        to.evaluate(_PASTE, "a@example.org\r\n")
-        to.evaluate(_PASTE, "b@example.org\r\n")
-        chips = page.locator(".chip bdi")
-        expect(chips).to_have_text(["a@example.org", "b@example.org"])
-        to.evaluate(_PASTE, "Rosalind\tKim\tkim@example.org\r\nLee, Ann\tann@example.org\r\n")
-        expect(chips).to_have_count(4)
-        self.assertEqual(
-            to.evaluate("(input) => new FormData(input.form).get('to')"),
-            'a@example.org, b@example.org, Rosalind Kim <kim@example.org>, "Lee, Ann" <ann@example.org>',
-        )
-        to.fill("Rosalind, Kim <kim@example.org>")
-        to.blur()
-        expect(page.get_by_text("one recipient or two?")).to_be_visible()
-        self.check_page(rosalind)
-
-    def test_enter_and_wide_signs_of_an_input_method(self):
-        meiling = self.new_user("meiling")
-        page = meiling.page
-        page.goto(self.origin(meiling) + "/mail/compose")
-        expect(page.locator("#attach")).to_be_visible()
-        subject = page.get_by_label("Subject")
-        for state in ({"isComposing": True}, {"keyCode": 229}):
-            self.assertFalse(subject.evaluate(_TAKES_ENTER, state))
-        self.assertTrue(subject.evaluate(_TAKES_ENTER, {}))
-        page.get_by_role("button", name="Link", exact=True).click()
-        page.get_by_label("Web or mail address").fill("kim\uff20example。org")
-        page.keyboard.press("Enter")
-        expect(page.locator("#editor a")).to_have_attribute("href", "mailto:kim@example.org")
-
     def test_last_words_survive_a_reload_and_closing_the_tab(self):
         severin = self.new_user("severin")
         page, origin = severin.page, self.origin(severin)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 
-from playwright.sync_api import FilePayload, Locator, Page, expect
+from playwright.sync_api import Locator, Page, expect
 
 from tests.journeys.browser import PHONE, Visitor, wait_for
-from tests.journeys.journey import Journey
+from tests.journeys.journey import PASSWORD, Journey
+from tests.processes.user import User
+from tests.waiting import PATIENCE_S
 
 _PASTE_IMAGE = """async (editor) => {
   const canvas = document.createElement("canvas");
@@ -111,14 +113,10 @@ class WritingJourney(Journey):
     def test_files_of_the_cloud_are_attached(self) -> None:
         hanna = self.new_user("hanna")
         page = hanna.page
-        page.goto(self.origin(hanna) + "/files/")
-        files: list[FilePayload] = [
-            {"name": name, "mimeType": "text/plain", "buffer": name.encode()}
-            for name in ("one.txt", "two.txt", "three.txt")
-        ]
-        page.locator('input[type="file"]').first.set_input_files(files)
-        for file in files:
-            expect(page.get_by_role("link", name=file["name"]).first).to_be_visible()
+        user = User(self.cluster.url, "hanna", timeout_s=PATIENCE_S)
+        user.log_in(PASSWORD)
+        for name in ("one.txt", "two.txt", "three.txt"):
+            user.upload(name, name.encode())
         self.compose(hanna, "hanna", "From the cloud")
         page.get_by_role("button", name="From Files").press("Enter")
         dialog = page.get_by_role("dialog", name="Attach from Files")
@@ -152,17 +150,10 @@ class WritingJourney(Journey):
         expect(page.locator("#problem")).not_to_be_visible()
         page.get_by_role("button", name="Remove nobody-of-this-name").click()
         expect(problem).not_to_be_visible()
-
-    def test_emptied_message_leaves_no_draft(self) -> None:
-        kilian = self.new_user("kilian")
-        page = kilian.page
-        self.compose(kilian, "kilian", "s")
-        expect(page.get_by_text("Draft saved")).to_be_visible()
-        page.get_by_role("button", name="Remove kilian").click()
-        page.get_by_label("Subject").fill("")
-        expect(page).to_have_url(re.compile("/mail/compose$"))
-        page.goto(self.origin(kilian) + "/mail/drafts")
-        expect(page.get_by_text("No messages")).to_be_visible()
+        to.fill("Ilse, Kim <kim@example.org>")
+        to.blur()
+        expect(page.get_by_text("one recipient or two?")).to_be_visible()
+        self.check_page(ilse)
 
     def test_sending_is_undone_through_another_frontend(self) -> None:
         """The draft is complete, and sent once after the browser was closed."""

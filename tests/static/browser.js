@@ -53,12 +53,16 @@ export async function eventually(check) {
 
 /** Return the text of an element without its hidden parts, with single spaces. */
 export function textOf(element) {
-  const text = (node) => (node.nodeType === 3 ? node.data : node.hidden || node.localName === "svg" ? "" : [...node.childNodes].map(text).join(""));
+  const isHidden = (node) => node.hidden || node.ariaHidden === "true";
+  const text = (node) => (node.nodeType === 3 ? node.data : isHidden(node) ? "" : [...node.childNodes].map(text).join(""));
   return text(element).replace(/\s+/g, " ").trim();
 }
 
-const nameOf = (element) => element.getAttribute("aria-label") || (element.labels?.[0] && labelText(element)) || textOf(element) || element.title;
-const labelText = (field) => textOf(field.labels[0]).replace(textOf(field), "").trim();
+function nameOf(element) {
+  const label = element.closest("label") ?? (element.id && element.ownerDocument.querySelector(`label[for="${element.id}"]`));
+  return element.ariaLabel || (label && textOf(label).replace(textOf(element), "").trim()) || textOf(element) || element.title;
+}
+
 const fits = (text, wanted) => (typeof wanted === "string" ? text === wanted : wanted.test(text));
 
 /** Return the path and the source of a file in static/, for its URL. */
@@ -69,6 +73,8 @@ function scriptAt(url) {
 
 /** Return a function that imports a module into a window. */
 function importerOf(context) {
+  // In a context of `vm`, each use of a global property calls into Node.js. Constants are many times faster.
+  vm.runInContext("const { Array, Boolean, Map, Math, Number, Object, RegExp, Set, String, Symbol, Uint8Array } = globalThis;", context);
   const modules = new Map();
   let linking = Promise.resolve();
   function moduleAt(url) {
@@ -179,6 +185,12 @@ export async function signUp(t, name = `user${++userCount}x`) {
   return user;
 }
 
+export async function administrator(t) {
+  const user = new User(t, "admin");
+  await user.post("/login", { name: user.name, password: PASSWORD }, "/login");
+  return user;
+}
+
 class Tab {
   /** The URLs that the pages have requested. */
   requests = [];
@@ -223,9 +235,10 @@ class Tab {
 
   /** Go back or forward. The history has only the addresses of the present page. */
   async go(steps) {
-    const moved = new Promise((resolve) => this.window.addEventListener("popstate", resolve, { once: true }));
-    this.window.history.go(steps);
-    await moved;
+    // jsdom's history.go() is asynchronous, and does nothing if the page calls replaceState() meanwhile.
+    const history = this.window._sessionHistory;
+    history.traverseHistory(history._entries[history._currentIndex + steps]);
+    await this.#settle();
   }
 
   close() {
@@ -285,7 +298,7 @@ class Tab {
     this.window = window;
     this.loadCount += 1;
     completeWindow(window);
-    shareStorage(window, this.user.storage, this.#storage, () => [...this.user.tabs].map((tab) => tab.window).filter((each) => each?.document));
+    shareStorage(window, this.user.storage, this.#storage, () => [...this.user.tabs].map((tab) => tab.window).filter((each) => each !== window && each?.document));
     this.#connectNetwork(window, signal);
     this.#connectNavigation(window);
     this.#watchTimers(window);
@@ -324,9 +337,13 @@ class Tab {
       click: (event) => {
         const [link, button] = [event.target.closest("a[href]:not([href^='#'])"), event.target.closest("[popovertarget]")];
         button?.popoverTargetElement.togglePopover();
+        const submitter = event.target.closest("[formnovalidate]"); // jsdom would validate its form.
         if (link) {
           event.preventDefault();
           leave(link.href);
+        } else if (submitter) {
+          event.preventDefault();
+          this.fire(submitter.form, "submit", { submitter }, "SubmitEvent");
         }
       },
       submit: (event) => {

@@ -47,6 +47,10 @@ function addLayout(window) {
   for (const name of ["scrollIntoView", "scrollTo", "scrollBy"]) {
     window[name] = Element.prototype[name] = () => {};
   }
+  document.head.append = (element) => {
+    Element.prototype.append.call(document.head, element);
+    element.dispatchEvent(new window.Event("load")); // A script may wait for a style sheet.
+  };
   Range.prototype.getClientRects = () => [];
   Range.prototype.getBoundingClientRect = () => document.body.getBoundingClientRect();
   define(HTMLElement.prototype, "offsetParent", function () {
@@ -149,6 +153,17 @@ function addProperties(window) {
       super();
       implForWrapper(this)._ownerDocument = implForWrapper(document);
     }
+  };
+  window.FormData = class extends window.FormData {
+    constructor(form, ...submitter) {
+      super(form, ...submitter);
+      form?.dispatchEvent(Object.assign(new window.Event("formdata", { bubbles: true }), { formData: this }));
+    }
+  };
+  // jsdom puts the cursor after the whole value.
+  window.HTMLInputElement.prototype.setRangeText = window.HTMLTextAreaElement.prototype.setRangeText = function (text, start, end) {
+    this.value = this.value.slice(0, start) + text + this.value.slice(end);
+    this.setSelectionRange(start + text.length, start + text.length);
   };
   window.reportError = (error) => window.console.error(error);
   document.execCommand = () => false;

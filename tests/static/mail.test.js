@@ -1,0 +1,322 @@
+// The list of mail, its keys and its search, and the fields of a new message. Frames and the editor are in the journeys.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually, signUp, textOf } from "./browser.js";
+
+const SUBJECTS = ".message-row .subject";
+const DRAFT_MS = 2000;
+
+let messageCount = 0;
+
+async function deliver(user, subjects) {
+  for (const subject of subjects) {
+    const head = `From: nils@example.org\r\nTo: ${user.name}@penncloud\r\nSubject: ${subject}\r\nMessage-ID: <${++messageCount}@example.org>`;
+    await user.request(`/deliver/${user.name}?${new URLSearchParams({ message: `${head}\r\n\r\nText\r\n` })}`);
+  }
+}
+
+/** Return a tab with an inbox. The last of `subjects` is the newest message. */
+async function openInbox(t, subjects, path = "/mail") {
+  const user = await signUp(t);
+  await deliver(user, subjects);
+  return user.open(path);
+}
+
+const hasRows = (tab, ...subjects) => tab.shows(SUBJECTS, subjects.map((each) => new RegExp(`${each}$`)));
+const line = (tab, subject) => eventually(() => tab.all(SUBJECTS).find((each) => textOf(each).endsWith(subject)) ?? assert.fail(`no ${subject}`));
+const choose = async (tab, subject) => tab.click(await line(tab, subject));
+const isOpen = (tab, subject) => tab.shows("#reading h1", [subject]);
+const openFolder = (tab, name) => tab.click(new RegExp(`^${name}`), ".mail-folders");
+const isAt = (tab, path) => eventually(() => assert.equal(tab.path, path));
+
+/** Wait until a message is shown, and selected in the list next to it. */
+async function showsMessage(tab, subject, uid) {
+  await isOpen(tab, subject);
+  await isAt(tab, `/mail/inbox/${uid}`);
+  await eventually(() => assert.match(tab.document.title, new RegExp(`^(\\(\\d+\\) )?${subject} · PennCloud$`)));
+  await tab.shows('.message-row [aria-current="true"] .subject', [subject]);
+}
+
+async function showsOnlyList(tab) {
+  await isAt(tab, "/mail");
+  await eventually(() => assert.match(tab.document.title, /^(\(\d+\) )?Inbox/));
+  await tab.shows("#message", []);
+  await tab.find(".message-row");
+}
+
+async function compose(t, to, subject) {
+  const user = await signUp(t);
+  const tab = await user.open("/mail/compose");
+  await tab.fill("To", to.replace("me", user.name));
+  await tab.fill("Subject", subject);
+  return tab;
+}
+
+test("messages open next to the list by keys, history and address", async (t) => {
+  const tab = await openInbox(t, ["One", "Two", "Three"]);
+  await choose(tab, "Three");
+  await showsMessage(tab, "Three", 3);
+  await tab.press("j");
+  await showsMessage(tab, "Two", 2);
+  await tab.press("k");
+  await showsMessage(tab, "Three", 3);
+  await tab.go(-1);
+  await showsMessage(tab, "Two", 2);
+  await tab.go(1);
+  await showsMessage(tab, "Three", 3);
+  await tab.reload();
+  await showsMessage(tab, "Three", 3);
+  await tab.press("u");
+  await showsOnlyList(tab);
+});
+
+test("the next message opens after archiving, and Back does not lead to archived ones", async (t) => {
+  const tab = await openInbox(t, ["One", "Two", "Three"]);
+  await choose(tab, "Three");
+  await showsMessage(tab, "Three", 3);
+  await choose(tab, "Two");
+  await showsMessage(tab, "Two", 2);
+  await tab.press("e");
+  await tab.says("1 message moved to Archive.");
+  await showsMessage(tab, "One", 1);
+  await tab.find(".message-row a:focus .subject", "One");
+  await tab.press("e");
+  await showsMessage(tab, "Three", 3);
+  await tab.click("Undo");
+  await showsMessage(tab, "One", 4);
+  await choose(tab, "Three");
+  await showsMessage(tab, "Three", 3);
+  await tab.click("Archive", "#changes");
+  await showsMessage(tab, "One", 4);
+  await tab.go(-1);
+  await tab.go(-1); // This entry is that of "Three", which is now in Archive.
+  await showsOnlyList(tab);
+});
+
+test("another tab has moved the message", async (t) => {
+  const tab = await openInbox(t, ["One", "Two", "Three", "Four"]);
+  const end = tab.route(/\/mail\/change$/, async ({ url, headers, body }, send) => {
+    const first = { action: "move", target: "archive", messages: JSON.parse(body).messages.slice(0, 1) };
+    await tab.user.request(url, { method: "POST", headers, body: JSON.stringify(first) });
+    return send();
+  });
+  await tab.write("«Select “Four”»#");
+  await tab.says("This message has already been moved or deleted.");
+  assert.ok(!tab.all("button").map(textOf).includes("Undo"));
+  await hasRows(tab, "Three", "Two", "One");
+  await tab.write("«Select all»#");
+  await tab.says("2 messages moved to Trash.");
+  end();
+  await tab.click("Undo");
+  await hasRows(tab, "Two", "One");
+});
+
+test("“Older” skips no message, even if new mail has pushed some off the open page", async (t) => {
+  const subjects = Array.from({ length: 55 }, (_, number) => `Message ${number}.`);
+  const tab = await openInbox(t, subjects.slice(0, 52));
+  await line(tab, subjects[51]);
+  await deliver(tab.user, subjects.slice(52));
+  await line(tab, subjects[54]);
+  const seen = tab.all(".message-row").length;
+  await tab.click("Older");
+  await line(tab, subjects[0]);
+  assert.equal(seen + tab.all(".message-row").length, subjects.length);
+});
+
+test("keys and buttons act on the chosen message, although it has not arrived", async (t) => {
+  const tab = await openInbox(t, [..."HGFEDCBA"]);
+  await choose(tab, "A");
+  await isOpen(tab, "A");
+  let held = tab.hold(/\/mail/);
+  await tab.write("j#e!sj");
+  held.release();
+  await hasRows(tab, ..."AEFGH");
+  await isOpen(tab, "F");
+  held = tab.hold(/\/mail/);
+  await choose(tab, "H");
+  await tab.click("Delete", "#changes");
+  held.release();
+  await isOpen(tab, "G");
+  held = tab.hold(/\/mail/);
+  await tab.write("kU");
+  held.release();
+  await tab.shows(".conversation", []);
+  for (const [folder, subjects] of [["Trash", "BH"], ["Archive", "C"], ["Junk", "D"]]) {
+    await openFolder(tab, folder);
+    await hasRows(tab, ...subjects);
+  }
+  // These keys come before the list.
+  held = tab.hold(/\/mail/);
+  await openFolder(tab, "Sent");
+  await tab.write("j#");
+  held.release();
+  await tab.says("No messages");
+  assert.equal(tab.loadCount, 1);
+  await openFolder(tab, "Settings"); // The link waits for the server to have all actions.
+  await isAt(tab, "/mail/settings");
+  await openFolder(tab, "Inbox");
+  await hasRows(tab, ..."AEFG");
+  await tab.shows(".message-row:has([aria-pressed=true]) .subject", [/E$/]);
+  await tab.find(".message-row.unread .subject", "F");
+});
+
+test("the list keeps the focus and takes actions back", async (t) => {
+  const tab = await openInbox(t, [..."CBA"]);
+  const held = tab.hold(/\/mail\/change$/);
+  await tab.write("je");
+  await tab.shows(".message-row a:focus .subject", [/B$/]);
+  // A returns with another address, and "#" waits for that.
+  await tab.write("z#");
+  held.release();
+  await tab.says("1 message moved to Trash.");
+  await hasRows(tab, ..."BC");
+  await openFolder(tab, "Trash");
+  await hasRows(tab, "A");
+  await tab.go(-1);
+  let refuse;
+  tab.route(/\/mail\/change$/, () => new Promise((resolve) => (refuse = resolve)));
+  (await line(tab, "B")).closest("a").focus();
+  await tab.press("e");
+  await hasRows(tab, "C");
+  (await eventually(() => refuse ?? assert.fail("no request")))(Response.json({ error: "The storage is full." }, { status: 507 }));
+  await tab.says("That did not work. The storage is full.");
+  await hasRows(tab, ..."BC");
+  await tab.shows(".message-row a:focus .subject", [/B$/]);
+});
+
+test("reading does not keep the user on the page", async (t) => {
+  const tab = await openInbox(t, ["A"]);
+  const held = tab.hold(/\/mail\/inbox\/mark$/);
+  await choose(tab, "A");
+  await eventually(() => assert.equal(held.count, 1));
+  await openFolder(tab, "Settings");
+  await isAt(tab, "/mail/settings");
+});
+
+test("keys after “Compose” are no shortcuts, and sending at once can be undone", async (t) => {
+  const tab = await openInbox(t, ["A"]);
+  await choose(tab, "A");
+  await isOpen(tab, "A");
+  // The page stays after the status 204, as it does until a slow response comes.
+  const end = tab.route(/\/mail\/compose$/, () => new Response(null, { status: 204 }));
+  await tab.write("ceve");
+  await hasRows(tab, "A");
+  assert.equal(tab.requests.filter((url) => /\/mail\/(compose|change)$/.test(url)).length, 1);
+  end();
+  await tab.write("{Escape}c");
+  await isAt(tab, "/mail/compose");
+  await tab.fill("To", tab.user.name);
+  await tab.fill("Subject", "Too soon");
+  await tab.press("Control+Enter");
+  await tab.says("Message sent.");
+  await tab.press("z");
+  await tab.hasValue("[name=subject]", "Too soon");
+});
+
+test("messages are snoozed by keys and buttons", async (t) => {
+  const tab = await openInbox(t, [..."CBA"]);
+  await choose(tab, "A");
+  await isOpen(tab, "A");
+  const held = tab.hold(/\/mail/);
+  await tab.write("jb");
+  held.release();
+  await tab.find("dialog", "Snooze until");
+  await tab.write("\nk");
+  await hasRows(tab, ..."AC");
+  await tab.press("z");
+  await hasRows(tab, ..."ABC");
+
+  await choose(tab, "C");
+  await tab.click("Snooze", "#changes");
+  await tab.fill(/^Another time/, "2020-01-01T08:00");
+  await tab.press("Enter");
+  await tab.says("This time has passed.");
+  await hasRows(tab, ..."ABC");
+  await isOpen(tab, "C");
+  await tab.press("b");
+  await tab.click(/^Tomorrow/);
+  await hasRows(tab, ..."AB");
+
+  await openFolder(tab, "Snoozed");
+  await hasRows(tab, "C");
+  await tab.shows(".message-row", [/Until .*8:00/]);
+  await choose(tab, "C");
+  await tab.click("Unsnooze", "#changes");
+  await openFolder(tab, "Inbox");
+  await hasRows(tab, ..."ABC");
+});
+
+test("results appear while typing, and a late refresh does not replace them", async (t) => {
+  const tab = await openInbox(t, ["Garden party", "Invoice"], "/mail/search");
+  const field = await tab.field("Search mail");
+  field.focus();
+  await tab.write("in:inbox gard");
+  await isAt(tab, "/mail/search?q=in%3Ainbox+gard");
+  await hasRows(tab, "Garden party");
+  const held = tab.hold(/gard$/);
+  const refreshed = (await tab.import("js/mail-list.js")).refresh();
+  await eventually(() => assert.ok(held.count));
+  await tab.fill(field, "nothing");
+  await tab.says("No messages found");
+  held.release();
+  await refreshed;
+  assert.equal(tab.all(".message-row").length, 0);
+  await tab.fill(field, "invoice");
+  await tab.press("Enter");
+  await choose(tab, "Invoice");
+  await isOpen(tab, "Invoice");
+  await tab.goto("/mail/trash");
+  await tab.fill("Search mail and more", "garden");
+  await tab.click(await tab.find("[role=option]", "Garden party"));
+  await tab.find(".message-row [aria-current]", "Garden party");
+});
+
+test("pasted rows become recipients", async (t) => {
+  const tab = await (await signUp(t)).open("/mail/compose");
+  const to = await tab.field("To");
+  to.focus();
+  tab.paste({ plain: "a@example.org\r\n" });
+  tab.paste({ plain: "b@example.org\r\n" });
+  await tab.shows(".chip bdi", ["a@example.org", "b@example.org"]);
+  tab.paste({ plain: "Rosalind\tKim\tkim@example.org\r\nLee, Ann\tann@example.org\r\n" });
+  await eventually(() => assert.equal(tab.all(".chip bdi").length, 4));
+  assert.equal(
+    new tab.window.FormData(to.form).get("to"),
+    'a@example.org, b@example.org, Rosalind Kim <kim@example.org>, "Lee, Ann" <ann@example.org>',
+  );
+});
+
+test("Enter and wide signs of an input method", async (t) => {
+  const tab = await (await signUp(t)).open("/mail/compose");
+  const subject = await tab.field("Subject");
+  const takesEnter = (state) => !tab.fire(subject, "keydown", { key: "Enter", ...state }, "KeyboardEvent");
+  assert.deepEqual([{ isComposing: true }, { keyCode: 229 }, {}].map(takesEnter), [false, false, true]);
+  await tab.click("Link");
+  await tab.fill(/^Web or mail address/, "kim＠example。org");
+  await tab.press("Enter");
+  await tab.find("#editor a[href='mailto:kim@example.org']");
+});
+
+test("an emptied message leaves no draft", async (t) => {
+  const tab = await compose(t, "me", "s");
+  await tab.skip(DRAFT_MS);
+  await tab.says("Draft saved");
+  await tab.click(new RegExp(`^Remove ${tab.user.name}`));
+  await tab.fill("Subject", "");
+  await tab.skip(DRAFT_MS);
+  await isAt(tab, "/mail/compose");
+  await tab.goto("/mail/drafts");
+  await tab.says("No messages");
+});
+
+test("the recipients of a reply can be changed", async (t) => {
+  const tab = await openInbox(t, ["Question"], "/mail/inbox/1/reply");
+  await tab.click("Edit recipients");
+  await tab.fill("To", tab.user.name);
+  let to;
+  tab.route(/\/mail\/send$/, ({ body }, send) => ((to = body.get("to")), send()));
+  await tab.click("Send");
+  await tab.says("Message sent");
+  assert.match(to, new RegExp(tab.user.name));
+});
