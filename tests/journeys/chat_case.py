@@ -5,6 +5,7 @@ import json
 from playwright.sync_api import expect
 
 from tests.journeys.journey import PASSWORD, Journey
+from tests.journeys.scriptless import signed_up
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 from tests.web.api.case import basic
@@ -46,7 +47,7 @@ def press_on_last(place, key):
 class ChatCase(Journey):
     def add_accounts(self, *names):
         for name in names:
-            User(self.cluster.url, name, timeout_s=PATIENCE_S).sign_up(PASSWORD)
+            signed_up(self.cluster.url, name)
 
     def api(self, user, path, method="POST", *, frontend=1, **body):
         """Call the API at a frontend, for the user with this name."""

@@ -12,9 +12,8 @@ from playwright.sync_api import Locator
 
 from penncloud.services.files.tree.entries import ROOT
 from tests.journeys.browser import wait_for
-from tests.journeys.journey import PASSWORD, Journey
-from tests.processes.user import User
-from tests.waiting import PATIENCE_S
+from tests.journeys.journey import Journey
+from tests.journeys.scriptless import in_session_of
 
 _EXPOSE: Final = """async () => {
   const main = document.querySelector("script[src*='documents/main.js']").src;
@@ -35,8 +34,7 @@ class EditorJourney(Journey):
     def open_editor(self, user_name: str, text: str = "", name: str = "Plan.md") -> None:
         self.visitor = self.new_user(user_name)
         self.page = self.visitor.page
-        self.user = User(self.cluster.url, user_name, timeout_s=PATIENCE_S)
-        self.user.log_in(PASSWORD)
+        self.user = in_session_of(self.visitor)
         self.user.upload(name, text.encode())
         self.page.goto(f"{self.origin(self.visitor)}/file/edit?folder={ROOT}&name={name}")
         self.text = self.page.get_by_role("textbox", name="Text", exact=True)

@@ -5,10 +5,8 @@ import json
 from playwright.sync_api import expect
 
 from tests.journeys.document_case import DocumentJourney, run_in_editor, text_box, wait_for_state
-from tests.journeys.journey import PASSWORD
+from tests.journeys.scriptless import signed_up
 from tests.journeys.shared import SHARED
-from tests.processes.user import User
-from tests.waiting import PATIENCE_S
 
 TEXT = "# Plan 😀\n\nWe meet on Monday in the lab.\n\nBring the **samples** and a pen.\n"
 
@@ -41,7 +39,7 @@ class CommentJourney(DocumentJourney):
     def test_a_mention_a_reply_and_the_history_are_accessible(self):
         ann = self.open_together(TEXT + "\nA step" * 30, "quinta")[0]
         page = ann.page
-        User(self.cluster.url, "quorin", timeout_s=PATIENCE_S).sign_up(PASSWORD)
+        signed_up(self.cluster.url, "quorin")
         self.share(ann, "quorin", can_edit=True)
         select(page, "Monday")
         page.get_by_role("button", name="Comment on the selection").click()

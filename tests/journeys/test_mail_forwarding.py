@@ -2,12 +2,14 @@
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
+from tests.journeys.scriptless import signed_up
 
 
 class ForwardingJourney(MailCase):
     def test_a_filter_keeps_some_messages_and_the_others_are_forwarded(self):
-        fern, finn = self.new_user("fern.forwards"), self.new_user("finn.receives")
+        fern, finn = self.new_user("fern.forwards"), signed_up(self.cluster.url, "finn.receives")
         page = fern.page
         page.goto(self.origin(fern) + "/mail/settings")
         card = page.get_by_role("region", name="Forwarding")
@@ -37,7 +39,7 @@ class ForwardingJourney(MailCase):
         self.check_page(fern)
 
         self.deliver("fern.forwards@penncloud", ["Your receipt", "Hello"])
-        self.open(finn, "Hello")
+        wait_for(page, lambda: "Hello" in finn.inbox(), "the forwarded message")
         page.goto(self.origin(fern) + "/mail/archive")
         expect(self.line(page, "Your receipt")).to_be_visible()
         page.goto(self.origin(fern) + "/mail")

@@ -7,9 +7,8 @@ import re
 from playwright.sync_api import Locator, Page, expect
 
 from tests.journeys.browser import PHONE, Visitor, wait_for
-from tests.journeys.journey import PASSWORD, Journey
-from tests.processes.user import User
-from tests.waiting import PATIENCE_S
+from tests.journeys.journey import Journey
+from tests.journeys.scriptless import in_session_of
 
 _PASTE_IMAGE = """async (editor) => {
   const canvas = document.createElement("canvas");
@@ -113,8 +112,7 @@ class WritingJourney(Journey):
     def test_files_of_the_cloud_are_attached(self) -> None:
         hanna = self.new_user("hanna")
         page = hanna.page
-        user = User(self.cluster.url, "hanna", timeout_s=PATIENCE_S)
-        user.log_in(PASSWORD)
+        user = in_session_of(hanna)
         for name in ("one.txt", "two.txt", "three.txt"):
             user.upload(name, name.encode())
         self.compose(hanna, "hanna", "From the cloud")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import Locator, Page, expect
 
-from tests.journeys.journey import Journey
+from tests.journeys.chat_case import ChatCase
 
 
 def text_of(page: Page) -> Locator:
@@ -16,15 +16,13 @@ def write(page: Page, text: str) -> None:
     text_of(page).press_sequentially(text)
 
 
-class NewDocumentsJourney(Journey):
+class NewDocumentsJourney(ChatCase):
     def test_members_write_in_the_document_of_a_channel_until_they_leave(self) -> None:
         dora, dirk = self.new_user("docdora"), self.new_user("docdirk")
         page, origin = dora.page, self.origin(dora)
-        page.goto(f"{origin}/chat/new")
-        page.get_by_label("Name", exact=True).fill("proposal")
-        page.get_by_label("Other members").fill("docdirk")
-        page.get_by_role("option", name="docdirk").click()
-        page.get_by_role("button", name="Create channel").click()
+        self.api("docdora", "chat/channels", name="proposal")
+        self.api("docdora", "chat/channels/proposal/members/docdirk", "PUT")
+        self.open_channel(dora, "proposal")
         dora.slow_down()
         page.get_by_role("button", name="Channel menu").click()
         page.get_by_role("link", name="New document").click()
