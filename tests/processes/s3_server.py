@@ -66,8 +66,6 @@ class S3Server:
             f"-filer.port.grpc={first + 7}",
             "-s3.port.iceberg=0",
             "-volume.max=200",
-            # The first write waits until the only master has elected itself.
-            "-master.electionTimeout=1s",
         ]
         parent = os.getpid()
         self._process = subprocess.Popen(
