@@ -3,6 +3,7 @@
 import imaplib
 import json
 import os
+import re
 import shutil
 import signal
 import smtplib
@@ -53,6 +54,18 @@ class MachineTests(SynchronousTestCase):
         )
         return self.holders()[0]
 
+    def wait_until_connections_are_copied(self, holder):
+        """Wait until the others know the holder's connections, for which they keep asking its agent."""
+        command = ["ss", "-Hti", "dst", f"{holder.host}:{holder.document.agent.port}"]
+
+        def received(machine):
+            sockets = subprocess.check_output([*machine.prefix, *command], text=True)
+            return sum(map(int, re.findall(r"data_segs_in:(\d+)", sockets)))
+
+        # More packets than a handshake and the answers with an older list need.
+        goals = {each: received(each) + 10 for each in self.machines.all if each is not holder}
+        wait_until(lambda: all(received(x) >= goals[x] for x in goals), "not copied", PATIENCE_S)
+
     @disaster
     def test_a_machine_that_joins_later_takes_over_all_ports(self):
         first, second = self.first, self.join()
@@ -86,6 +99,7 @@ class MachineTests(SynchronousTestCase):
             wait_until(
                 lambda: hung.run("address", "show").count("standby") == 2, "unable", PATIENCE_S
             )
+            self.wait_until_connections_are_copied(holder)
             self.machines.unplug(holder)
             self.successor_of(holder)
             self.assertRaises(ConnectionResetError, waiting.recv, 100)
