@@ -13,7 +13,7 @@ from threading import Thread
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.libraries import locked_versions
-from tests.packaging.test_install import ROOT
+from tests.packaging.builds import ROOT
 
 BROWSER = json.loads((ROOT / "package.json").read_text())["dependencies"]
 OLD = {("jinja2", "2.10"), ("pdfjs-dist", "4.1.392")}

@@ -7,30 +7,21 @@ environment that runs the tests.
 from __future__ import annotations
 
 import json
-import os
 import shutil
-import subprocess
 import sys
 import sysconfig
-import tempfile
+from functools import cached_property
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from twisted.trial.unittest import SynchronousTestCase
 
-ROOT = Path(__file__).parent.parent.parent
+from tests.packaging.builds import PIP, ROOT, copy_sources, run, wheel
+
 ROLES = {
     f"penncloud-{role}"
     for role in ("coordinator", "storage", "http", "smtp", "imap", "lb", "single")
 }
-SOURCES = ("penncloud", "twisted", "static", "etc", "docs")
-FILES = (
-    "pyproject.toml",
-    "setup.py",
-    "MANIFEST.in",
-    "README.md",
-    "package.json",
-    "package-lock.json",
-)
 
 _PROBE = """
 import json, pathlib, sys
@@ -48,61 +39,34 @@ print(json.dumps({
 """
 
 
-def run(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:
-    # Trial's workers set a PYTHONPATH that includes the checkout.
-    environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-    done = subprocess.run(
-        [str(part) for part in command],
-        cwd=cwd,
-        capture_output=True,
-        env=environment | variables,
-        text=True,
-        timeout=300,
-        check=False,
-    )
-    assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}\n{done.stderr}"
-    return done.stdout
-
-
 def files_below(directory: Path) -> set[str]:
     return {
         path.relative_to(directory).as_posix() for path in directory.rglob("*") if path.is_file()
     }
 
 
-class SourceCase(SynchronousTestCase):
-    """Has a copy of the checkout in `source`, because builds write into it."""
-
+class InstallTests(SynchronousTestCase):
     def setUp(self) -> None:
-        self.work = Path(tempfile.mkdtemp(prefix="penncloud-packaging-"))
-        self.addCleanup(shutil.rmtree, self.work)
-        self.source = self.work / "source"
-        self.source.mkdir()
-        skip = shutil.ignore_patterns("__pycache__", "*.egg-info", "dropin.cache")
-        for name in SOURCES:
-            if (ROOT / name).is_dir():
-                shutil.copytree(ROOT / name, self.source / name, ignore=skip)
-        for name in FILES:
-            shutil.copy(ROOT / name, self.source / name)
+        self.work = Path(self.enterContext(TemporaryDirectory(prefix="penncloud-packaging-")))
 
+    @cached_property
+    def source(self) -> Path:
+        return copy_sources(self.work / "source")
 
-class InstallTests(SourceCase):
     def install(self, name: str, *what: str | Path) -> Path:
         """Install the package in a new virtual environment, and return its directory."""
         place = self.work / name
         run(sys.executable, "-m", "venv", "--without-pip", place)
-        site = Path(
-            run(place / "bin/python", "-c", "import site; print(site.getsitepackages()[0])").strip()
-        )
+        [site] = place.glob("lib/*/site-packages")
         (site / "borrowed.pth").write_text(sysconfig.get_path("purelib") + "\n")
-        pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
         run(
-            *pip,
+            *PIP,
             "--python",
             place / "bin/python",
             "install",
             "--no-deps",
             "--no-index",
+            "--no-compile",
             "--no-build-isolation",
             "--ignore-installed",
             "--root-user-action=ignore",
@@ -129,28 +93,19 @@ class InstallTests(SourceCase):
 
     def test_wheel(self) -> None:
         """An installed wheel uses no files of the checkout."""
-        wheels = self.work / "wheels"
-        run(
-            sys.executable,
-            "-m",
-            "pip",
-            "--disable-pip-version-check",
-            "--quiet",
-            "wheel",
-            "--no-deps",
-            "--no-build-isolation",
-            "--wheel-dir",
-            wheels,
-            self.source,
-        )
-        (wheel,) = wheels.glob("penncloud-*.whl")
-        place = self.install("wheel", wheel)
+        place = self.install("wheel", wheel())
         self.check(place, place, place)
 
     def test_editable(self) -> None:
         """An editable installation runs the code in the checkout."""
         place = self.install("editable", "--editable", self.source)
         self.check(place, self.source, self.source)
+
+    def has_libraries(self):
+        """Return what the scripts think of static/vendor/."""
+        shutil.copytree(ROOT / "scripts", self.source / "scripts", dirs_exist_ok=True)
+        ask = "source scripts/_venv.sh; has_browser_libraries || echo missing"
+        return run("bash", "-c", ask, cwd=self.source) != "missing\n"
 
     def test_libraries_are_installed_again_when_the_lock_file_changes(self):
         if not shutil.which("npm"):
@@ -171,22 +126,15 @@ class InstallTests(SourceCase):
             npm_config_prefer_offline="true",
         )
         self.assertEqual(library.read_bytes(), content)
+        self.assertTrue(self.has_libraries())
 
     def test_a_library_that_git_has_deleted_is_installed_again(self):
-        if not shutil.which("npm"):
-            self.skipTest("npm is not installed")
-        shutil.copytree(ROOT / "scripts", self.source / "scripts")
-        ask = ("bash", "-c", "source scripts/_venv.sh; has_browser_libraries || echo missing")
+        """Its npm only fails, because the test above shows the installation."""
         (self.source / "static/vendor/squire/squire.mjs").unlink()
-        self.assertEqual(run(*ask, cwd=self.source), "missing\n")
-        run(
-            sys.executable,
-            "setup.py",
-            "--version",
-            cwd=self.source,
-            npm_config_prefer_offline="true",
-        )
-        self.assertEqual(run(*ask, cwd=self.source), "")
+        self.assertFalse(self.has_libraries())
+        (self.work / "npm").symlink_to(shutil.which("false"))
+        with self.assertRaisesRegex(AssertionError, "npm could not install the browser libraries"):
+            run(sys.executable, "setup.py", "--version", cwd=self.source, PATH=str(self.work))
 
     def test_node_is_a_build_requirement_only_without_npm_and_libraries(self):
         ask = "from setuptools import build_meta; print(build_meta.get_requires_for_build_wheel())"

@@ -11,7 +11,7 @@ from packaging.version import Version
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.libraries import LOCK, locked_versions
-from tests.packaging.test_install import ROOT, run
+from tests.packaging.builds import ROOT, run
 
 _PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 _EXTRAS = _PROJECT["optional-dependencies"]

@@ -1,17 +1,24 @@
 """Installs exactly the lower bounds of pyproject.toml, uses each library, and upgrades to the lock.
 
-pip downloads them from its configured index.
+pip downloads the old versions from its configured index. The locked ones are in the environment of the tests.
 """
 
 import json
+import shutil
 import sys
 import sysconfig
+from importlib import metadata
+from importlib.util import cache_from_source
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import ZipFile
 
 from packaging.utils import canonicalize_name
+from packaging.version import Version
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.libraries import locked_versions
-from tests.packaging.test_install import ROOT, SourceCase, run
+from penncloud.platform.libraries import LOCK, locked_versions, outdated_libraries
+from tests.packaging.builds import PIP, ROOT, run, wheel
 from tests.packaging.test_lock import REQUIREMENTS
 
 # Quick tests, and the libraries that the product uses in them.
@@ -69,33 +76,68 @@ class CompletenessTests(SynchronousTestCase):
         self.assertEqual(set(" ".join(TESTS.values()).split()), set(REQUIREMENTS))
 
 
-class LowerBoundTests(SourceCase):
+def lower_bound(requirement):
+    [bound] = (each.version for each in requirement.specifier if each.operator == ">=")
+    return Version(bound)
+
+
+def copy_library(name, site):
+    """Install a library as a copy of the one that the tests use, with its compiled modules."""
+    for file in metadata.files(name):
+        if file.parts[0] != ".." and file.suffix != ".pyc":
+            source, target = file.locate(), site / file
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(source, target)
+            if file.suffix == ".py" and (compiled := Path(cache_from_source(source))).exists():
+                (target.parent / "__pycache__").mkdir(exist_ok=True)
+                shutil.copy(compiled, target.parent / "__pycache__")
+
+
+def write_empty_wheel(name, directory):
+    """Write a wheel with the metadata of an installed library, which is all that pip's choice depends on."""
+    library = metadata.distribution(name)
+    stem = f"{name.replace('-', '_')}-{library.version}"
+    fields = ["Metadata-Version: 2.1", f"Name: {name}", f"Version: {library.version}"]
+    fields += (f"Provides-Extra: {x}" for x in library.metadata.get_all("Provides-Extra", []))
+    fields += (f"Requires-Dist: {x}" for x in library.requires or ())
+    with ZipFile(directory / f"{stem}-py3-none-any.whl", "w") as archive:
+        archive.writestr(f"{stem}.dist-info/METADATA", "\n".join(fields) + "\n")
+        archive.writestr(f"{stem}.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        archive.writestr(f"{stem}.dist-info/RECORD", "")
+
+
+class LowerBoundTests(SynchronousTestCase):
     skip = None if sys.version_info < (3, 12) else "old versions lack wheels for a newer Python"
 
     def test_the_lower_bounds_work_and_the_documented_upgrade_replaces_them(self):
-        place = self.work / "lowest"
-        python = place / "bin/python"
-        pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", python)
-        install = (*pip, "install", "--no-compile", ".[ec2,postgres]")
-        lowest = []
-        for name, requirement in REQUIREMENTS.items():
-            [bound] = (each.version for each in requirement.specifier if each.operator == ">=")
-            lowest.append(f"{name}=={bound}\n")
-        (self.work / "lowest.txt").write_text("".join(lowest))
-        run(sys.executable, "-m", "venv", "--without-pip", place)
-        run(*install, "-c", self.work / "lowest.txt", cwd=self.source)
+        work = Path(self.enterContext(TemporaryDirectory(prefix="penncloud-packaging-")))
+        python = work / "lowest/bin/python"
+        run(sys.executable, "-m", "venv", "--without-pip", work / "lowest")
+        [site] = work.glob("lowest/lib/*/site-packages")
+        pip = (*PIP, "--python", python)
+        install = (*pip, "install", "--no-compile", f"{wheel()}[ec2,postgres]")
+        bounds = {name: lower_bound(each) for name, each in REQUIREMENTS.items()}
+        for name, locked in locked_versions().items():
+            # Only a library that came as a wheel has a list of its files.
+            is_listed = metadata.distribution(name).read_text("RECORD")
+            if is_listed and bounds.get(name, Version(locked)) == Version(locked):
+                copy_library(name, site)
+        (work / "lowest.txt").write_text("".join(f"{x}=={bounds[x]}\n" for x in bounds))
+        run(*install, "-c", work / "lowest.txt")
         run(python, "-P", "-c", _IMPORT_ALL)
         self.assertIn("attrs", run(python, "-P", "-c", _OUTDATED).split())
 
         # The tools of the tests come from this environment, after the new one on Python's path.
-        [site] = place.glob("lib/*/site-packages")
         (site / "tools.pth").write_text(f"{sysconfig.get_path('purelib')}\n{ROOT}\n")
         tests = [f"tests.{name}" for name in TESTS]
-        run(python, "-m", "twisted.trial", "--reporter=text", *tests, cwd=self.work)
+        run(python, "-m", "twisted.trial", "--reporter=text", *tests, cwd=work)
         (site / "tools.pth").unlink()
 
-        run(*install, "-c", "penncloud/constraints.txt", cwd=self.source)
+        (work / "locked").mkdir()
+        for name in locked_versions():
+            write_empty_wheel(name, work / "locked")
+        run(*install, "-c", LOCK, "--no-index", "--find-links", work / "locked")
         listed = json.loads(run(*pip, "list", "--format=json"))
         installed = {(canonicalize_name(each["name"]), each["version"]) for each in listed}
         self.assertEqual(locked_versions().items() - installed, set())
-        self.assertEqual(run(python, "-P", "-c", _OUTDATED).split(), [])
+        self.assertEqual(outdated_libraries([site]), [])

@@ -5,7 +5,6 @@ import imaplib
 import itertools
 import json
 import re
-import shutil
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
@@ -14,6 +13,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.disasters import disaster
+from tests.packaging.builds import unpacked
 from tests.processes.cluster import ROOT
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
@@ -76,14 +76,12 @@ class Release:
 class MixedReleaseTests(SynchronousTestCase):
     def setUp(self):
         directory = Path(self.mktemp()).absolute()
-        release = directory / "release"
-        shutil.unpack_archive(LAST_RELEASE, release)
-        shutil.copytree(ROOT / "static/vendor", release / "static/vendor")
+        directory.mkdir()
         first = free_ports(6)
         self.ports = itertools.count(first)
         self.cluster = {"coordinators": [f"127.0.0.1:{first}"], "replication_factor": 1}
         self.new = self.start(directory / "new", ROOT, (*STORE, "http", "imap"))
-        self.old = self.start(directory / "old", release, ("http", "imap"))
+        self.old = self.start(directory / "old", unpacked(LAST_RELEASE), ("http", "imap"))
         for name in ("ann", "bob"):
             retry(partial(self.new.user(name).sign_up, PASSWORD))
         self.old.pages("ann")

@@ -1,18 +1,13 @@
 """Upgrade from an earlier release, machine by machine, while the cloud is in use.
 
 The archives have the code of releases, which runs with the present dependencies. `RELEASE` is the last one
-whose data needs a migration. Replace `LAST_RELEASE` as docs/developing/releasing.md says:
-
-    git archive 233cdc49 penncloud static twisted ':!static/vendor' |
-        xz -9e >tests/processes/penncloud-0.4.0.tar.xz
+whose data needs a migration. Replace `LAST_RELEASE` as docs/developing/releasing.md says.
 """
 
 from __future__ import annotations
 
-import compileall
 import json
 import os
-import shutil
 import smtplib
 import subprocess
 from collections.abc import Callable
@@ -27,6 +22,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.long import IS_LONG
+from tests.packaging.builds import unpacked
 from tests.processes.cluster import ROOT, RunningCluster
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
@@ -156,10 +152,6 @@ class UpgradeTests(SynchronousTestCase):
     def setUp(self) -> None:
         self.directory = Path(self.mktemp()).absolute()
         self.directory.mkdir()
-        shutil.unpack_archive(RELEASE, self.directory / "release")
-        # With PYTHONDONTWRITEBYTECODE, each server would compile the release again.
-        compileall.compile_dir(self.directory / "release", quiet=1)
-        shutil.copytree(ROOT / "static/vendor", self.directory / "release/static/vendor")
         self.authority = TestAuthority(str(self.directory))
         self.machines = self.create_machines()
         for machine in self.machines:
@@ -183,7 +175,7 @@ class UpgradeTests(SynchronousTestCase):
     def test_upgrade_under_load(self) -> None:
         """Requests continue after the upgrade of each machine, and no confirmed write is lost."""
         for machine in self.machines:
-            machine.start(self.directory / "release")
+            machine.start(unpacked(RELEASE))
         second = self.machines[1]
         url = f"http://{second.address}:{second.ports['lb']}"
         alice = User(url, "alice", timeout_s=ATTEMPT_S)

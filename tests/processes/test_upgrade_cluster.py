@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import compileall
 import imaplib
 import itertools
 import json
 import re
-import shutil
 import ssl
 import subprocess
 import sys
@@ -20,6 +18,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.disasters import disaster
+from tests.packaging.builds import unpacked
 from tests.processes.cluster import ROOT, program_environment
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
@@ -117,10 +116,7 @@ class ClusterUpgradeTests(SynchronousTestCase):
 
     def setUp(self):
         directory = Path(self.mktemp()).absolute()
-        self.release = directory / "release"
-        shutil.unpack_archive(self.archive, self.release)
-        compileall.compile_dir(self.release, quiet=1)
-        shutil.copytree(ROOT / "static/vendor", self.release / "static/vendor")
+        directory.mkdir()
         authority = TestAuthority(str(directory))
         authority.issue("admin", "admin")
         self.ports = dict(zip((*ROLES, "balanced imap"), itertools.count(free_ports(20))))
@@ -131,7 +127,7 @@ class ClusterUpgradeTests(SynchronousTestCase):
     def test_cloud_serves_throughout(self):
         """It serves while each machine is down, and with every mix of old and new servers."""
         for host in self.hosts:
-            host.start(self.release)
+            host.start(unpacked(self.archive))
         alice = User(f"http://{ADDRESSES[0]}:{self.ports['lb']}", "alice", timeout_s=PATIENCE_S)
         retry(partial(alice.sign_up, PASSWORD))
         alice.timeout_s = ATTEMPT_S

@@ -1,0 +1,83 @@
+"""The wheel of this checkout and the code of earlier releases. Each is made once for all tests of a run."""
+
+import compileall
+import fcntl
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).parent.parent.parent
+_SOURCES = ("penncloud", "twisted", "static", "etc", "docs")
+_FILES = (
+    "pyproject.toml",
+    "setup.py",
+    "MANIFEST.in",
+    "README.md",
+    "package.json",
+    "package-lock.json",
+)
+PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
+
+
+def run(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:
+    # Trial's workers set a PYTHONPATH that includes the checkout.
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    done = subprocess.run(
+        [str(part) for part in command],
+        cwd=cwd,
+        capture_output=True,
+        env=environment | variables,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}\n{done.stderr}"
+    return done.stdout
+
+
+def copy_sources(target: Path) -> Path:
+    """Copy what a build needs, because it writes into its sources."""
+    skip = shutil.ignore_patterns("__pycache__", "*.egg-info", "dropin.cache")
+    for name in _SOURCES:
+        shutil.copytree(ROOT / name, target / name, ignore=skip)
+    for name in _FILES:
+        shutil.copy(ROOT / name, target / name)
+    return target
+
+
+def wheel() -> Path:
+    """Return the wheel of this checkout."""
+
+    def build(directory: Path) -> None:
+        source = copy_sources(directory / "source")
+        run(*PIP, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", directory, source)
+        shutil.rmtree(source)
+
+    (found,) = _made_once("wheel", build).glob("penncloud-*.whl")
+    return found
+
+
+def unpacked(archive: Path) -> Path:
+    """Return a directory with the code of a release and the present browser libraries. Do not change it."""
+
+    def unpack(directory: Path) -> None:
+        shutil.unpack_archive(archive, directory)
+        shutil.copytree(ROOT / "static/vendor", directory / "static/vendor")
+        # Otherwise all servers that start at the same time would compile it.
+        compileall.compile_dir(directory, quiet=1)
+
+    return _made_once(archive.name, unpack)
+
+
+def _made_once(name, fill) -> Path:
+    directory = Path(os.environ["PENNCLOUD_TEST_CACHE"], name)
+    with open(f"{directory}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not directory.exists():
+            incomplete = Path(tempfile.mkdtemp(dir=directory.parent))
+            fill(incomplete)
+            incomplete.rename(directory)
+    return directory
