@@ -8,7 +8,6 @@ import os
 import smtplib
 import socket
 import subprocess
-import sys
 import threading
 import time
 from base64 import b64encode
@@ -17,6 +16,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from tests.processes.cluster import ROOT, RunningCluster, program_environment
+from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
@@ -37,7 +37,7 @@ for arguments in json.loads(sys.argv[1]):
         sys.exit(f"failed: {arguments}")
     os.write(1, b"\\0")
 """
-_CLOCK = "import time\ntime.time = lambda real=time.time: real() + {}\n"
+_CLOCK = Path(__file__).absolute().with_name("clock")
 
 
 def password_of(name):
@@ -68,11 +68,12 @@ class Cloud(contextlib.ExitStack):
         self.cluster = RunningCluster(str(self.data))
         self._environment = program_environment(code)
         self._offset_s = 0 if now is None else now - time.time()
-        clock = self.data.with_name("clock")
-        clock.mkdir(parents=True)
-        (clock / "sitecustomize.py").write_text(_CLOCK.format(self._offset_s))
-        # First, because the path of trial's workers contains Debian's own sitecustomize.py.
-        self._environment["PYTHONPATH"] = f"{clock}{os.pathsep}{self._environment['PYTHONPATH']}"
+        self._is_forked = code == ROOT
+        self.data.parent.mkdir(parents=True, exist_ok=True)
+        if now is not None:
+            # First, because the path of trial's workers contains Debian's own sitecustomize.py.
+            path = f"{_CLOCK}{os.pathsep}{self._environment['PYTHONPATH']}"
+            self._environment |= {"PYTHONPATH": path, "CLOCK_OFFSET_S": str(self._offset_s)}
         self.callback(self.cluster.kill_all)
 
     def now(self):
@@ -112,18 +113,22 @@ class Cloud(contextlib.ExitStack):
         return self._python(["-c", _COMMANDS, json.dumps(commands)]).split("\0")[:-1]
 
     def _python(self, arguments):
-        done = subprocess.run(
-            [sys.executable, *arguments],
-            input="",
-            capture_output=True,
+        with start_python(
+            arguments,
+            is_forked=self._is_forked,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             text=True,
             env=self._environment,
             cwd=self.data.parent,
-            timeout=2 * PATIENCE_S,
-            check=False,
-        )
-        assert done.returncode == 0, f"{arguments[-3:]}: {done.stdout}{done.stderr}"
-        return done.stdout
+        ) as process:
+            try:
+                output, errors = process.communicate(timeout=2 * PATIENCE_S)
+            finally:
+                process.kill()
+        assert process.returncode == 0, f"{arguments[-3:]}: {output}{errors}"
+        return output
 
     def user(self, name, cookies=None):
         """Return a browser, which is logged in only if `cookies` has a session."""

@@ -1,0 +1,6 @@
+"""Shifts the clock of each Python process that has this directory on its path. Forks can shift it anew."""
+
+import os
+import time
+
+time.time = lambda real=time.time: real() + float(os.environ.get("CLOCK_OFFSET_S", "0"))
