@@ -19,7 +19,6 @@ import asyncio
 import json
 import signal
 import sys
-import tempfile
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
@@ -33,6 +32,7 @@ from attrs import evolve, frozen
 from bench.day import history
 from bench.day.clients import Browser, SyncClient, WrongAnswer, deliver
 from bench.day.setups import Servers, start
+from bench.directories import temporary_directory
 from bench.idle import server_usage
 from bench.revisions import WORKING_TREE, Revision, checked_out
 from tests.processes.user import User
@@ -167,7 +167,7 @@ def main() -> None:
             revisions.append(stack.enter_context(checked_out(arguments.against)))
         clients = []
         for revision in revisions:
-            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-bench-"))
+            directory = stack.enter_context(temporary_directory())
             servers = stack.enter_context(start("single", Path(directory), revision))
             print(f"{revision.name}: pid {servers.pids['penncloud']}", flush=True)
             clients.append(_Client(revision, servers, arguments.language))

@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -21,11 +22,13 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from attrs import frozen
 from google_crc32c import extend
 
+from bench.directories import temporary_directory
 from penncloud.deploy import cluster_file
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
@@ -75,7 +78,7 @@ def main() -> None:
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     size = arguments.megabytes * MB
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-", dir=arguments.directory) as name:
+    with temporary_directory(arguments.directory) as name:
         directory = Path(name)
         file = directory / "file"
         checksum = _write_file(file, size)
@@ -85,7 +88,7 @@ def main() -> None:
         ports = port_options(free_base_port())
         settings = [f"--set={text}" for text in arguments.set]
         try:
-            _penncloud("up", "--detach", *ports, *settings, layout=layout)
+            _penncloud("up", "--detach", f"--timeout={TIMEOUT_S}", *ports, *settings, layout=layout)
             upload, download = _measure(layout, file, checksum, arguments.settle)
         finally:
             _penncloud("down", layout=layout)
@@ -207,7 +210,8 @@ def _download(user: User, path: str, checksum: int) -> float:
 def _transfer(document: ClusterFile, quiet_s: float, run: object) -> Transfer:
     assert callable(run)
     for pid in _processes(document):
-        Path(f"/proc/{pid}/clear_refs").write_text("5")
+        with suppress(FileNotFoundError, ProcessLookupError):  # Child processes end at any time.
+            Path(f"/proc/{pid}/clear_refs").write_text("5")
     before = usage(document)
     seconds = run()
     after = _settle(document, quiet_s)
@@ -273,8 +277,11 @@ def _processes(document: ClusterFile) -> dict[int, str]:
 
 
 def _peak_memory(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.partition("VmHWM:")[2].split()[0]) * 1024
+    """Return 0 for a process that has ended."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        if found := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text()):
+            return int(found[1]) * 1024
+    return 0
 
 
 def _print(size: int, upload: Transfer, download: Transfer, disk: float, nginx: float) -> None:

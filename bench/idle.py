@@ -16,7 +16,6 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections import defaultdict
 from itertools import repeat
@@ -24,12 +23,12 @@ from pathlib import Path
 
 from attrs import frozen
 
+from bench.directories import temporary_directory
 from bench.files import MB
 from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import User
 
 _START_TIMEOUT_S = 600
-# Ports of the cluster: one for each server, and one for mail.
 
 
 @frozen
@@ -60,7 +59,7 @@ def _measure(arguments: argparse.Namespace, tablets: int) -> dict[str, tuple[flo
     """Return percentage of a core and MB by server."""
     settings = [*arguments.set, f"coordinator.initial_tablets={tablets}"]
     ports = port_options(arguments.base_port)
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as directory:
+    with temporary_directory() as directory:
         data = Path(directory) / "data"
         try:
             _penncloud(
@@ -102,7 +101,7 @@ def _wait_until_complete(data: Path, tablets: int) -> None:
     """Wait until every tablet has all its replicas, and none is moved any more."""
     deadline = time.monotonic() + _START_TIMEOUT_S
     while time.monotonic() < deadline:
-        status = json.loads(_penncloud(data, "status", "--json"))
+        status = json.loads(_penncloud(data, "status", "--json", f"--timeout={_START_TIMEOUT_S}"))
         found = status["tablets"]
         is_complete = len(found) == tablets and all(tablet["state"] == "ok" for tablet in found)
         if is_complete and status["balanced"]:

@@ -23,13 +23,13 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from bench.directories import temporary_directory
 from bench.files import usage
 from bench.spam import PASSWORD, teach_samples
 from penncloud.deploy.cluster_file import ClusterFile
@@ -139,7 +139,7 @@ def main() -> None:
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
+    with temporary_directory() as name:
         path = Path(name)
         path.chmod(0o755)
         if arguments.only_delivery:

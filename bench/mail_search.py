@@ -12,7 +12,6 @@ import argparse
 import random
 import signal
 import sys
-import tempfile
 import time
 from collections.abc import Sequence
 from itertools import accumulate
@@ -20,6 +19,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any, cast
 
+from bench.directories import temporary_directory
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
 from penncloud.platform.config import Cluster
@@ -92,7 +92,7 @@ def main() -> None:
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
+    with temporary_directory() as name:
         cluster = RunningCluster(str(Path(name) / "cluster"))
         try:
             cluster.start()

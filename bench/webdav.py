@@ -33,9 +33,11 @@ from urllib.parse import urlsplit
 
 from attrs import frozen
 
+from bench.directories import temporary_directory
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_ports
 from tests.processes.user import User
+from tests.waiting import PATIENCE_S
 
 MB: Final = 1_000_000
 BLOCK_BYTES: Final = 1024 * 1024
@@ -75,7 +77,7 @@ def main() -> None:
         labels, measure = (_RATE_LABEL,), _measure_rate
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
+    with temporary_directory() as name:
         files = TestFiles(
             Path(name), arguments.megabytes * MB, arguments.files, 10 * arguments.files
         )
@@ -220,7 +222,7 @@ def _rclone_server(directory: Path) -> Iterator[str]:
 
 
 def _wait_for(url: str) -> None:
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + PATIENCE_S
     while True:
         try:
             urllib.request.urlopen(url).close()

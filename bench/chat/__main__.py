@@ -20,7 +20,6 @@ import shutil
 import signal
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -29,6 +28,7 @@ from pathlib import Path
 from bench.chat.pages import READ_PAUSE_S, Page, open_pages, prepare
 from bench.chat.prosody import Occupant, running_prosody
 from bench.chat.tally import Result, Tally
+from bench.directories import temporary_directory
 from bench.idle import server_pids, server_usage
 from penncloud.platform.config import Coordinator
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
@@ -54,7 +54,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as directory:
+    with temporary_directory() as directory:
         result = _measure_cloud(arguments, Path(directory))
         if not (arguments.no_peer or arguments.kill) and shutil.which("prosody"):
             _measure_prosody(arguments, Path(directory))

@@ -17,7 +17,6 @@ import argparse
 import asyncio
 import signal
 import sys
-import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Awaitable
@@ -31,6 +30,7 @@ from attrs import asdict, frozen
 from bench.day import image
 from bench.day.setups import SETUPS, Servers, in_child, run_requested_jobs, seed, start_seeded
 from bench.day.workload import Day, Organisation, Record
+from bench.directories import temporary_directory
 from bench.idle import Usage, server_usage
 from bench.revisions import WORKING_TREE, Revision, checked_out
 from penncloud.platform.resources import raise_descriptor_limit
@@ -77,7 +77,7 @@ def main() -> int:
     with ExitStack() as stack:
         root = arguments.keep
         if root is None:
-            root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-bench-")))
+            root = Path(stack.enter_context(temporary_directory()))
             root.chmod(0o755)  # for the user of PostgreSQL
         earlier = None
         if arguments.against != "none":

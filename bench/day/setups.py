@@ -20,6 +20,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Final, cast
 
@@ -46,6 +47,7 @@ _SETTLE_S: Final = 3600
 _MAX_FAILURES: Final = 3
 # Work in several steps, such as a migration, is due again within this time.
 _SOON: Final = timedelta(seconds=20)
+_HURRIED_JOBS: Final = 5
 
 
 @frozen
@@ -57,6 +59,11 @@ class Servers:
     imap_port: int
     smtp_port: int
     pids: dict[str, int]
+
+
+def growing_pauses_s() -> Iterator[float]:
+    """Return pauses for polling, which notice short work soon and disturb long work little."""
+    return chain((0.5, 1.0, 2.0), repeat(5.0))
 
 
 def in_child(work: Callable[[], object]) -> None:
@@ -165,8 +172,8 @@ def start(setup: str, directory: Path, revision: Revision = WORKING_TREE) -> Ite
 
 
 def _wait_until_settled(cluster: RunningCluster) -> None:
-    """Wait until no tablet is split or moved, and no job is due."""
-    deadline = time.monotonic() + _SETTLE_S
+    """Wait until no tablet is split or moved, and no job is due. Jobs that are due soon run at once."""
+    deadline, pauses_s = time.monotonic() + _SETTLE_S, growing_pauses_s()
     while time.monotonic() < deadline:
         status = cluster.status
         # PostgreSQL has no tablets.
@@ -175,9 +182,15 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
             if failing := [job for job in jobs if job["failures"] > _MAX_FAILURES]:
                 raise SystemExit(f"a job fails: {failing[0]}")
             soon = datetime.now(UTC) + _SOON
-            if all(not job["server"] and datetime.fromisoformat(job["due"]) > soon for job in jobs):
+            idle = [job for job in jobs if not job["server"]]
+            early = [job for job in idle if datetime.fromisoformat(job["due"]) <= soon]
+            if idle == jobs and not early:
                 return
-        time.sleep(5)
+            for job in early[:_HURRIED_JOBS]:
+                if not job["failures"]:
+                    # It can have ended meanwhile.
+                    cluster.penncloud("job", "retry", job["kind"], job["key"] or "-", expect=None)
+        time.sleep(next(pauses_s))
     raise SystemExit("the cloud does not finish its background work")
 
 

@@ -15,7 +15,6 @@ import json
 import shutil
 import signal
 import sys
-import tempfile
 import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
@@ -26,6 +25,7 @@ from typing import Final
 import pycrdt
 
 from bench.day.setups import in_child
+from bench.directories import temporary_directory
 from bench.documents.contents import TEXT_BYTES, prepare, sample_text
 from bench.documents.opening import opening_ms, wear
 from bench.documents.peer import running_peer
@@ -58,7 +58,7 @@ def main() -> None:
         parser.error("it takes at least two people, one key of each, and one opening")
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as directory:
+    with temporary_directory() as directory:
         _measure_cloud(arguments, Path(directory))
         if not arguments.no_peer and shutil.which("npm"):
             with running_peer(Path(directory) / "peer") as (port, pid):

@@ -17,7 +17,6 @@ import multiprocessing
 import signal
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -28,6 +27,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from bench.day import history, image
+from bench.directories import temporary_directory
 from bench.fairness.clients import TIMEOUT_S, Dav, Imap
 from bench.fairness.work import GROUPS, OWNER, Work, wait_for_jobs
 from penncloud.cli._cluster import with_table
@@ -62,7 +62,7 @@ def main() -> None:
         parser.error(f"--only: unknown groups: {', '.join(sorted(unknown))}")
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
+    with temporary_directory() as name:
         directory = arguments.keep or Path(name)
         with _cloud(directory, arguments.items, is_single=arguments.single) as cluster:
             _compile_templates(cluster)

@@ -19,6 +19,7 @@ from typing import Final
 from attrs import frozen
 
 from bench.day import history
+from bench.day.setups import growing_pauses_s
 from bench.fairness.clients import TIMEOUT_S, Dav, Imap
 from penncloud.services.files.tree.entries import ROOT
 from tests.processes.cluster import RunningCluster
@@ -29,7 +30,6 @@ _ATTACHMENT_BYTES: Final = 18_000_000
 _LARGE_FILE_MB: Final = 200
 # More commands would fill the buffers of the connection, because the client reads only afterwards.
 _PIPELINED: Final = 20_000
-_JOBS_INTERVAL_S: Final = 5.0
 
 
 @frozen
@@ -195,12 +195,12 @@ GROUPS: Final = {
 
 def wait_for_jobs(cluster: RunningCluster) -> None:
     """Return when no job runs or is due."""
-    while True:
+    for pause_s in growing_pauses_s():
         jobs = json.loads(cluster.penncloud("job", "list", "--json").stdout)["jobs"]
         now = datetime.now(UTC)
         if not any(job["server"] or datetime.fromisoformat(job["due"]) <= now for job in jobs):
             return
-        time.sleep(_JOBS_INTERVAL_S)
+        time.sleep(pause_s)
 
 
 def _find(pattern: str, page: bytes) -> str:

@@ -63,6 +63,7 @@ def main() -> None:
     add("--clients", default="", help="e.g. 1,16,64,256")
     add("--loads", default="", help=f"of {','.join(LOADS)}")
     add("--tablets", default="", help=f"of PennCloud, e.g. 1,12,100; default: {_TABLETS}")
+    add("--keys", type=int, default=_KEYS, help="default: %(default)s, or fewer for large values")
     add("--seconds", type=float, default=0.0, help="duration of each measurement")
     add("--runs", type=int, default=0, help="runs per point; medians are printed")
     add("--failovers", type=int, default=-1, help="number of times to kill the leader under load")
@@ -85,8 +86,10 @@ def main() -> None:
     systems: list[System] = []
     try:
         systems = _start(arguments, root)
+        if not systems:
+            sys.exit("no system has started")
         points = [Point(*values) for values in product(sizes, loads, clients)]
-        found = _measure(systems, points, seconds, runs)
+        found = _measure(systems, points, seconds, runs, arguments.keys)
         idle = {s.name: [server.memory_mb(True) for server in s.servers.values()] for s in systems}
         _print(systems, points, found, idle)
         gaps = _failovers(arguments, systems, root, failovers)
@@ -149,12 +152,12 @@ def _make(arguments: argparse.Namespace, name: str, root: Path) -> System:
 
 
 def _measure(
-    systems: list[System], points: list[Point], seconds: float, runs: int
+    systems: list[System], points: list[Point], seconds: float, runs: int, max_keys: int
 ) -> dict[tuple[str, str], Figures]:
     found: dict[tuple[str, str], Figures] = {}
     filled = 0
     for point in points:
-        keys = max(100, min(_KEYS, _FILL_BYTES // point.size))
+        keys = max(100, min(max_keys, _FILL_BYTES // point.size))
         if filled != point.size:
             for system in systems:
                 _load(system, point, keys, 0, fill=True)

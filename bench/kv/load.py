@@ -25,6 +25,7 @@ from bench.kv.wires import EtcdWire, PennCloudWire, RedisWire, Wire
 
 # Buckets of latencies grow by 2 %.
 GROWTH = 1.02
+_PATIENCE_S = 180.0
 
 
 @define
@@ -173,6 +174,10 @@ async def work(spec: Spec) -> Measured:
     await asyncio.sleep(spec.warm_s)
     doing.counting = True
     await asyncio.sleep(spec.seconds)
+    # A pause of the servers can be longer than a short measurement.
+    deadline = time.monotonic() + _PATIENCE_S
+    while not doing.measured.done and time.monotonic() < deadline:
+        await asyncio.sleep(0.001)
     doing.counting = False
     return doing.result()
 

@@ -21,10 +21,10 @@ import mmh3
 from attrs import define, field
 
 from tests.processes.ports import free_ports
+from tests.waiting import PATIENCE_S
 
 _HERE = Path(__file__).parent.parent.parent
 _TWISTD = "from twisted.scripts.twistd import run; run()"
-_START_S = 60.0
 
 
 class SystemUnavailable(Exception):
@@ -97,12 +97,12 @@ def _ports(count: int) -> list[int]:
 
 
 def _wait(what: str, ready: object, log: Path) -> None:
-    deadline = time.monotonic() + _START_S
+    deadline = time.monotonic() + PATIENCE_S
     assert callable(ready)
     while not ready():
         if time.monotonic() > deadline:
             tail = log.read_text("utf-8", "replace")[-2000:] if log.exists() else ""
-            raise SystemUnavailable(f"{what} is not ready after {_START_S:g} s\n{tail}")
+            raise SystemUnavailable(f"{what} is not ready after {PATIENCE_S} s\n{tail}")
         time.sleep(0.1)
 
 
@@ -171,16 +171,23 @@ class PennCloud(_Cluster):
                 command.append(f"--initial-tablets={self.tablets}")
             self._add(name, [*command, f"--cluster-coordinators={coordinators}", *self.options])
         self._start_all()
-        _wait("PennCloud", self._serves, self.root / "storage-1" / "log")
+        self._served_map()
 
     def coordinators(self) -> list[str]:
         return [f"127.0.0.1:{port}" for name, port in self.ports.items() if name[0] == "c"]
 
-    def _serves(self) -> bool:
-        tablets = self._map()
-        if not tablets or not all(address for _, address in tablets):
-            return False
-        return all(_leads(tablets, index) for index in range(len(tablets)))
+    def _served_map(self) -> list[tuple[int, str]]:
+        """Wait for a map whose primaries all answer. On a busy machine, a failover can happen at any time."""
+        tablets: list[tuple[int, str]] = []
+
+        def serves() -> bool:
+            tablets[:] = self._map()
+            if not tablets or not all(address for _, address in tablets):
+                return False
+            return all(_leads(tablets, index) for index in range(len(tablets)))
+
+        _wait("PennCloud", serves, self.root / "storage-1" / "log")
+        return tablets
 
     def _map(self) -> list[tuple[int, str]]:
         """Return (lo, address of the primary) of each tablet."""
@@ -195,7 +202,7 @@ class PennCloud(_Cluster):
         return []
 
     def targets(self) -> tuple[list[str], list[tuple[int, int]]]:
-        tablets = self._map()
+        tablets = self._served_map()
         targets = sorted({address for _, address in tablets})
         return targets, [(lo, targets.index(address)) for lo, address in tablets]
 

@@ -27,10 +27,12 @@ class DayTests(SynchronousTestCase):
             self.assertRegex(work, rf"\| {re.escape(kind)} \| [\d.]*[1-9]")
 
     def test_single(self):
-        self.check("single")
-
-    def test_push(self):
-        self.check("single", "--push", sync="upload until the sync client has listed it, large")
+        """The second run, in which clients use push, begins with the data that the first has kept."""
+        keep = f"--keep={self.mktemp()}"
+        self.check("single", keep)
+        self.check(
+            "single", keep, "--push", sync="upload until the sync client has listed it, large"
+        )
 
     def test_postgres_with_s3(self):
         self.check("postgres")
