@@ -52,8 +52,9 @@ class RealClientsTests(SynchronousTestCase):
         self.assertIn("the administrator is told", done.stdout)
         self.assertIn("none lost or doubled", done.stdout)
 
-    def test_the_machine_with_the_floating_address_loses_power(self):
-        self.check("--floating", "--faults=power")
+    def test_the_machine_with_the_floating_address_loses_power_and_one_is_upgraded(self):
+        self.check("--floating", "--faults", "power", "upgrade")
 
     def test_a_machine_in_dns_is_cut_off(self):
+        """Long tests repeat the faults of the test above."""
         self.check("--faults", "cut", *(("power", "upgrade") if IS_LONG else ()))

@@ -18,6 +18,10 @@ echo "nameserver 127.0.0.1" >/etc/resolv.conf
 mkdir /opt/dependencies
 ln -s /opt/packages/* /opt/dependencies
 rm -f /opt/dependencies/{*penncloud*,pip,pip-*}
+# pip would read the metadata of all these packages in each run. It needs only that of the product's libraries.
+needed=$(sed -n 's/==.*//p' /opt/checkout/penncloud/constraints.txt | paste -sd '|' | tr - .)
+printf '%s\n' /opt/dependencies/*.dist-info | grep -Eiv "/($needed|setuptools|wheel)-[0-9]" | xargs rm
+cp /opt/checkout/tests/documentation/_ensurepip.py /opt/dependencies/ensurepip.py
 echo 'import sys; sys.path.insert(0, "/opt/dependencies")' | tee /etc/python3.*/sitecustomize.py >/dev/null
 printf '[global]\nno-index = yes\nno-build-isolation = no\n' >/etc/pip.conf # "no" turns the isolation off
 
@@ -26,8 +30,19 @@ cd ~/penncloud
 cp -a /opt/checkout/{bench,docs,etc,penncloud,scripts,static,tests,twisted} .
 cp -a /opt/checkout/{LICENSE,MANIFEST.in,README.md,package.json,package-lock.json,pyproject.toml,setup.py} .
 
-# Background jobs would keep the output open.
-trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+finish() {
+    local status=$? command=$BASH_COMMAND
+    set +ex
+    # Background jobs would keep the output open.
+    kill $(jobs -p) 2>/dev/null
+    if [ $status != 0 ]; then
+        journalctl --quiet --lines 60 --unit 'penncloud*'
+        tail -n 15 ~/penncloud/*/logs/*.log /var/lib/penncloud/logs/*.log 2>/dev/null
+        echo "exit code $status: $command"
+    fi
+    exit $status
+}
+trap finish EXIT
 
 password="correct horse battery"
 

@@ -11,9 +11,6 @@ python3 -m venv /opt/penncloud
 /opt/penncloud/bin/pip install -c penncloud/constraints.txt .
 ln -s /opt/penncloud/bin/penncloud /usr/local/bin/
 /opt/penncloud/bin/pip install -c penncloud/constraints.txt 'psycopg[binary]'
-# pip would install this program with Twisted.
-printf '#!/opt/penncloud/bin/python\nfrom twisted.scripts.twistd import run\nrun()\n' >/opt/penncloud/bin/twistd
-chmod +x /opt/penncloud/bin/twistd
 rm -rf build
 ln -s /opt/penncloud/bin/pip /usr/local/bin/
 pip wheel --no-deps --wheel-dir dist .

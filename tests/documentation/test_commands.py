@@ -15,9 +15,10 @@ from pathlib import Path
 from twisted.python.reflect import namedAny
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
+from tests.disasters import disaster
 from tests.documentation.commands import commands, shell_lines
 from tests.documentation.generated import DOCS, PAGES
-from tests.long import IS_LONG
+from tests.packaging.builds import wheel
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S
 
@@ -126,8 +127,9 @@ EXECUTED_BY = {
     r"(node add|node drain|up) --within|status --json": "tests.compatibility.test_old_commands.OptionTests",
     r"penncloud (simulate|torture)": "tests.compatibility.test_old_commands.ScriptTests",
     r"twistd penncloud-(ROLE|http --admin-password)": "tests.compatibility.test_old_keys.ServerOptionTests",
-    r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
+    r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
+    r"python -m bench\.day( .*)?": "tests.bench.test_day.DayTests",
     r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
     r"scripts/translations": "tests.languages.test_catalogues.CatalogueTests",
     r"scripts/generate-docs": "tests.documentation.test_generated.GeneratedPagesTests",
@@ -142,6 +144,7 @@ NOT_EXECUTED = {
     r"pip install -c \S+ -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
+    r"git archive COMMIT .*": "adds a file to the tests",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
     r"scripts/screenshots": "changes the images of the documents",
     r"scripts/check-install": "downloads Debian and runs tests",
@@ -192,7 +195,7 @@ class CompletenessTests(SynchronousTestCase):
 
 
 class ScriptTests(SynchronousTestCase):
-    def run_script(self, name: str, *programs: str) -> None:
+    def run_script(self, name: str, *programs: str, with_wheel: bool = False) -> None:
         """Run a script, which needs `programs`. It fails at the first command that fails."""
         if missing := missing_requirement():
             raise SkipTest(missing)
@@ -203,6 +206,8 @@ class ScriptTests(SynchronousTestCase):
                 raise SkipTest(f"{program} is not installed")
         machine = SystemdMachine(private_network=True)
         self.addCleanup(machine.destroy)
+        if with_wheel:
+            shutil.copytree(wheel().parent, f"/proc/{machine._init}/root/root/dist")
         script = f"/opt/checkout/tests/documentation/{name}"
         machine.run("env", f"PATIENCE_S={PATIENCE_S}", "bash", script, timeout_s=10 * PATIENCE_S)
 
@@ -214,13 +219,25 @@ class ScriptTests(SynchronousTestCase):
     def test_server(self) -> None:
         self.run_script("server.sh", "curl", "rsync")
 
+    @disaster
     def test_upgrade(self) -> None:
-        if not IS_LONG:
-            raise SkipTest("makes four installations: use --long")
-        self.run_script("upgrade.sh", "curl", "git")
+        self.run_script("upgrade.sh", "curl", with_wheel=True)
+
+    @disaster
+    def test_upgrade_from_0_4(self) -> None:
+        self.run_script("upgrade_from_0.4.sh", "curl", "git", with_wheel=True)
 
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")
 
-    def test_benchmarks(self) -> None:
-        self.run_script("benchmarks.sh", "dovecot", "nginx", "postfix", "rclone")
+    def test_benchmarks_of_store(self) -> None:
+        self.run_script("benchmarks_of_store.sh")
+
+    def test_benchmarks_of_messages(self) -> None:
+        self.run_script("benchmarks_of_messages.sh", "dovecot", "postfix")
+
+    def test_benchmarks_of_files(self) -> None:
+        self.run_script("benchmarks_of_files.sh", "nginx", "rclone")
+
+    def test_benchmarks_of_mixed_work(self) -> None:
+        self.run_script("benchmarks_of_mixed_work.sh")

@@ -1,7 +1,7 @@
 """Runs the commands of docs/running/three-machines.md on three containers with systemd.
 
 Their network has no way out. The test's own namespace in it has BIND, Pebble and another mail server.
-Without --long, there is only the first machine.
+The third machine repeats the steps of the second, so only --long has it.
 """
 
 import imaplib
@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import dkim
@@ -30,9 +31,8 @@ from tests.waiting import PATIENCE_S, wait_until
 
 DOMAIN, HOST, OUTSIDE = "example.test", "cloud.example.test", "10.77.0.1"
 ADMIN, FRIEND = f"admin@{DOMAIN}", "friend@other.test"
-# Makes the repository. pip would install twistd with Twisted, and the libraries for browsers from npm.
+# Makes the repository. It has the libraries for browsers, because npm has no network.
 PREPARE = f"""source /opt/checkout/tests/documentation/_container.sh
-sed -i '/^\\[project.scripts\\]/a twistd = "twisted.scripts.twistd:run"' pyproject.toml
 git init -q
 git add -f -- . ':!tests' ':!docs' ':!bench' ':!*.pyc'
 git -c user.name=a -c user.email=a@example.test commit -qm all
@@ -52,7 +52,7 @@ class ThreeMachinesTests(SynchronousTestCase):
         if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
             raise SkipTest("requires the Python version of Debian or Ubuntu")
         network = Machines(self, namespaces=True)
-        places = [network.new() for _ in range(3 if IS_LONG else 1)]
+        places = [network.new() for _ in range(3 if IS_LONG else 2)]
         self.addresses = [each.host for each in places]
         zones = {"other.test": "@ MX 10 ns", "0.77.10.in-addr.arpa": f"* PTR {HOST}."}
         self.bind = Bind(self, host=OUTSIDE, zones=zones)
@@ -86,10 +86,17 @@ class ThreeMachinesTests(SynchronousTestCase):
             "PATH=/usr/local/bin:/usr/sbin:/usr/bin",
             "REQUESTS_CA_BUNDLE=/etc/pebble.pem",
         ]
-        line = f"cd; {command} <<<'{PASSWORD}' || (journalctl -n 60 -u 'penncloud*'; false)"
+        line = f"cd; {command} <<<'{PASSWORD}'"
         return machine.run("env", *variables, "bash", "-c", line, timeout_s=5 * PATIENCE_S).stdout
 
     def test_from_nothing_to_working_mail(self):
+        try:
+            self.follow_the_page()
+        except Exception as error:
+            logs = (x.run("journalctl", "-n60", "-u", "penncloud*").stdout for x in self.machines)
+            raise AssertionError("\n".join([str(error), *logs])) from error
+
+    def follow_the_page(self):
         text = (DOCS / "running/three-machines.md").read_text().replace("example.org", DOMAIN)
         text = text.replace("192.0.2.1", self.addresses[0]).replace("URL", "/root/origin")
         *installation, setup, join = (line for line, is_whole in commands(text) if is_whole)
@@ -111,15 +118,16 @@ class ThreeMachinesTests(SynchronousTestCase):
         self.assertRegex(output, rf"add +MX:{DOMAIN}")
         self.assertEqual(output.count("v=DMARC1"), 1)
         self.assertIn("Everything is set up", output)
-        self.assertEqual(self.bind.lookup(f"_acme-challenge.{HOST}", "TXT"), [])
         joins = re.findall(join.replace("TOKEN", r"\S+"), output)
         self.assertEqual(len(set(joins)), 2)
         self.assertEqual(3 * len(installation) + len([setup, *joins]), 9)
+        joins = [f"{each} --timeout={PATIENCE_S}" for each in joins]
         outputs = [output, *(self.type(*each) for each in zip(others, joins, strict=False))]
         for address, output in zip(self.addresses, outputs, strict=True):
             self.assertRegex(output, f"warn +has the private address {address}")
             self.assertRegex(output, "ok +port 25 leads out")
-        wait_until(lambda: self.bind.lookup(HOST, "A") == self.addresses, "not in DNS", PATIENCE_S)
+        published = partial(self.bind.lookup, HOST, "A")
+        wait_until(lambda: published() == self.addresses, lambda: f"DNS: {published()}", PATIENCE_S)
         self.check_certificates()
         self.check_mail()
         self.check_doctor_names_the_machine_with_a_blocked_port()
@@ -137,11 +145,14 @@ class ThreeMachinesTests(SynchronousTestCase):
                     try:
                         with socket.create_connection((address, port), PATIENCE_S) as client:
                             context.wrap_socket(client, server_hostname=name).close()
-                    except ssl.SSLCertVerificationError as error:
+                    except OSError as error:
                         return f"{name} at {address}:{port}: {error}"
             return ""
 
         wait_until(lambda: not refusal(), refusal, PATIENCE_S)
+        # An order that adds names can follow the first one, and has challenges of its own.
+        challenges = partial(self.bind.lookup, f"_acme-challenge.{HOST}", "TXT")
+        wait_until(lambda: not challenges(), lambda: f"{challenges()} is left", PATIENCE_S)
 
     def check_mail(self):
         self.assertEqual(self.bind.lookup(DOMAIN, "MX"), [f"10 {HOST}."])
@@ -177,8 +188,11 @@ class ThreeMachinesTests(SynchronousTestCase):
             "ip", "rule", "add", "to", OUTSIDE, "ipproto", "tcp", "dport", "25", "prohibit"
         )
 
-        def is_named():
-            output = self.type(first, "penncloud doctor --data /var/lib/penncloud")
-            return re.findall(r"warn +network of (\S+) +port 25 does not", output) == [name]
+        outputs = []
 
-        wait_until(is_named, "no warning", PATIENCE_S)
+        def is_named():
+            doctor = f"penncloud doctor --data /var/lib/penncloud --timeout={PATIENCE_S}"
+            outputs.append(self.type(first, doctor))
+            return re.findall(r"warn +network of (\S+) +port 25 does not", outputs[-1]) == [name]
+
+        wait_until(is_named, lambda: outputs[-1], PATIENCE_S)
