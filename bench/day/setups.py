@@ -47,7 +47,6 @@ _SETTLE_S: Final = 3600
 _MAX_FAILURES: Final = 3
 # Work in several steps, such as a migration, is due again within this time.
 _SOON: Final = timedelta(seconds=20)
-_HURRIED_JOBS: Final = 5
 
 
 @frozen
@@ -172,7 +171,7 @@ def start(setup: str, directory: Path, revision: Revision = WORKING_TREE) -> Ite
 
 
 def _wait_until_settled(cluster: RunningCluster) -> None:
-    """Wait until no tablet is split or moved, and no job is due. Jobs that are due soon run at once."""
+    """Wait until no tablet is split or moved, and no job is due."""
     deadline, pauses_s = time.monotonic() + _SETTLE_S, growing_pauses_s()
     while time.monotonic() < deadline:
         status = cluster.status
@@ -182,14 +181,8 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
             if failing := [job for job in jobs if job["failures"] > _MAX_FAILURES]:
                 raise SystemExit(f"a job fails: {failing[0]}")
             soon = datetime.now(UTC) + _SOON
-            idle = [job for job in jobs if not job["server"]]
-            early = [job for job in idle if datetime.fromisoformat(job["due"]) <= soon]
-            if idle == jobs and not early:
+            if all(not job["server"] and datetime.fromisoformat(job["due"]) > soon for job in jobs):
                 return
-            for job in early[:_HURRIED_JOBS]:
-                if not job["failures"]:
-                    # It can have ended meanwhile.
-                    cluster.penncloud("job", "retry", job["kind"], job["key"] or "-", expect=None)
         time.sleep(next(pauses_s))
     raise SystemExit("the cloud does not finish its background work")
 
