@@ -144,6 +144,8 @@ NOT_EXECUTED = {
     r"pip install -c \S+ -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
+    r"npm (ci|test|run (lint|types))|node --test \S+|tsc --checkJs --strict": "steps of .ci/run",
+    r"time python -X importtime .*": "measures a command that local_cluster.sh runs",
     r"git archive COMMIT .*": "adds a file to the tests",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
     r"scripts/screenshots": "changes the images of the documents",
