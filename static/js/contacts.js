@@ -1,4 +1,4 @@
-// The pages of contacts: dialogs, and further rows in the form.
+// The pages of contacts: dialogs, and the form with its further rows.
 
 function addRow(button) {
   const last = button.previousElementSibling;
@@ -19,3 +19,17 @@ addEventListener("click", ({ target }) => {
     addRow(button);
   }
 });
+
+// A second click on "Save" would send the ETag that the first one outdates. The user can stop the loading, and try again.
+let isSaving = false;
+addEventListener("submit", (event) => {
+  if (event.target.elements.etag) {
+    if (isSaving) {
+      event.preventDefault();
+    }
+    isSaving = true;
+  }
+});
+for (const [source, name] of [[window, "pageshow"], globalThis.navigation ? [globalThis.navigation, "navigateerror"] : [window, "input"]]) {
+  source.addEventListener(name, () => (isSaving = false));
+}

@@ -3,6 +3,7 @@
 import { tr, trc, trn } from "./i18n.js";
 import { subscribe } from "./events.js";
 import { getJson, postJson } from "./http.js";
+import { isPlainClick } from "./leaving.js";
 import { Changes } from "./files/changes.js";
 import { copyLink } from "./files/copy-link.js";
 import { showDetails } from "./files/details.js";
@@ -11,6 +12,7 @@ import { acceptDrops, acceptMoves, chosenFiles } from "./files/drop.js";
 import { Folders } from "./files/folders.js";
 import { entryOf, Listing } from "./files/listing.js";
 import { share } from "./files/share.js";
+import { isChanging, keysOf, whenAnswered } from "./files/unanswered.js";
 import { Uploads } from "./files/uploads.js";
 
 // Delay after a change, because there are often several.
@@ -98,7 +100,10 @@ const actions = {
     listing.focus(listing.find(name));
   },
   link: ([{ page }]) => copyLink(linkOf(page)),
-  details: ([entry]) => showDetails(entry.details),
+  async details([{ name }], folder) {
+    await whenAnswered(keysOf(folder, [{ name }]));
+    await showDetails(`/file/details?${new URLSearchParams({ folder, name })}`);
+  },
   star: (entries, folder) => changes.star(entries, folder),
   rename: ([entry], folder) => changes.rename(entry, folder),
   move: (entries, folder) => changes.askToMove(entries, folder),
@@ -153,6 +158,12 @@ bar.addEventListener("submit", (event) => {
     act(event.submitter.value, null);
     return;
   }
+  const keys = keysOf(listing.folder, listing.selectedRows.map(entryOf));
+  if (isChanging(keys)) {
+    event.preventDefault();
+    whenAnswered(keys).then(() => listing.selectedRows.length && bar.requestSubmit(event.submitter));
+    return;
+  }
   // In a new tab, because leaving the page would cancel the uploads.
   bar.target = uploads.running ? "_blank" : "";
   if (listing.isEverythingSelected) {
@@ -167,6 +178,14 @@ bar.querySelector("[data-select-everything]").addEventListener("click", () => li
 
 const menu = root.querySelector("[data-entry-menu]");
 let menuRow = null;
+
+/** Download the entry of a row when the server has it under the name that is shown. */
+async function download(row) {
+  const [folder, entry] = [listing.folder, entryOf(row)];
+  await whenAnswered(keysOf(folder, [entry]));
+  const [present = row] = listing.rowsOf(folder, [entry]);
+  Object.assign(document.createElement("a"), { href: present.querySelector('[data-do="download"]').href, download: "" }).click();
+}
 
 function openMenu(button) {
   menuRow = button.closest("tr");
@@ -189,6 +208,9 @@ menu.addEventListener("click", (event) => {
     menu.hidePopover();
     if (chosen.matches("button")) {
       act(chosen.dataset.do, menuRow);
+    } else if (isPlainClick(event)) {
+      event.preventDefault();
+      download(menuRow);
     }
   }
 });
@@ -203,7 +225,11 @@ menu.addEventListener("keydown", (event) => {
 listing.table.addEventListener("click", (event) => {
   const button = event.target.closest("button.act");
   const heading = event.target.closest("th[data-sort]");
-  if (button?.dataset.do === "more") {
+  const downloaded = event.target.closest('[data-do="download"]')?.closest("tr");
+  if (downloaded && isPlainClick(event)) {
+    event.preventDefault();
+    download(downloaded);
+  } else if (button?.dataset.do === "more") {
     openMenu(button);
   } else if (button) {
     act(button.dataset.do, button.closest("tr"));
@@ -215,11 +241,17 @@ listing.table.addEventListener("click", (event) => {
 
 // Toolbar
 
+/** Create an entry. Its name may be that of one which the user has just deleted, moved or renamed. */
+async function create(url, folder, name) {
+  await whenAnswered([folder, ...keysOf(folder, [{ name }, { name: `${name}.md` }])]);
+  return postJson(url, { folder, name });
+}
+
 root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => attempt(async () => {
   const folder = listing.folder;
   const entry = await askName({
     title: tr("New folder"), label: tr("Name"), action: tr("Create"),
-    act: async (name) => (await postJson("/file/folder", { folder, name })).entry,
+    act: async (name) => (await create("/file/folder", folder, name)).entry,
   });
   if (entry) {
     await listing.refresh();
@@ -231,7 +263,7 @@ root.querySelector('[data-tool="new-note"]').addEventListener("click", () => att
   const folder = listing.folder;
   const created = await askName({
     title: tr("New document"), label: tr("Name"), value: `${tr("Document")}.md`, action: tr("Create"),
-    act: (name) => postJson("/file/note", { folder, name }),
+    act: (name) => create("/file/note", folder, name),
   });
   if (created) {
     location.assign(created.edit);
@@ -273,6 +305,7 @@ async function upload(files, folder) {
 
 /** Return the id of a folder, which is created if it does not exist. */
 async function ensureFolder(parent, name) {
+  await whenAnswered([parent, ...keysOf(parent, [{ name }])]);
   const { entry } = await getJson(`/file/entry?${new URLSearchParams({ folder: parent, name })}`);
   if (entry?.kind === "folder") {
     return entry.id;

@@ -3,14 +3,15 @@
 
 import { requestOnce } from "./http.js";
 import { tr, trc, trn } from "./i18n.js";
-import { choiceOfOpenMessage, choiceOfRows, currentChoice, inTurn } from "./mail-choice.js";
+import { choiceOfOpenMessage, choiceOfRows, currentChoice, inTurn, keepingTurns } from "./mail-choice.js";
 import {
-  currentRow, focusRow, focusedRow, folderLink, holdList, isListBusy, listUrl, pathOf, rows, selectedRows, setListBusy, successorOf,
+  currentRow, focusRow, focusedRow, folderLink, forgetList, holdList, isListBusy, listUrl, pathOf, rows, selectedRows, setListBusy,
+  successorOf,
 } from "./mail-list.js";
 import { closeMessage, openRow } from "./mail-navigation.js";
 import { mailUrl, messageAt } from "./mail-place.js";
 import { clearSelection, isEverythingSelected } from "./mail-selection.js";
-import { act, afterActions, hideNotice, showNotice } from "./notice.js";
+import { act, allAnswered, hideNotice, showNotice } from "./notice.js";
 import { isMessageShown, openPath } from "./reading-pane.js";
 
 const NOTICE_MS = 15_000;
@@ -53,9 +54,6 @@ export async function run(change) {
   }
 }
 
-/** Resolves when the server has answered all actions, also one that is just being applied. */
-const allAnswered = () => Promise.resolve().then(() => afterActions(() => {}));
-
 /** Like `act`. The list is loaded again only when the server has all that it shows. */
 function actOnList({ apply, revert, ...others }) {
   const held = (change) => () => {
@@ -84,7 +82,7 @@ document.addEventListener("mail-list", () => {
     const row = url === location.href && rows().find((each) => each.dataset.id === id || each.dataset.thread === thread);
     returning = null;
     if (row && wasOpen) {
-      openRow(row);
+      keepingTurns(() => openRow(row));
     } else if (row && !openPath()) {
       focusRow(row);
     }
@@ -113,6 +111,7 @@ function removalOf({ paths, rows: removed }) {
   function revert() {
     removed.forEach((row, index) => gaps[index].replaceWith(row));
     if (list !== listUrl()) {
+      forgetList(list);
       return;
     }
     setListBusy();

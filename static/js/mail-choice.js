@@ -72,13 +72,21 @@ function runWaiting() {
     return;
   }
   dropOutdated();
-  isRunning = true;
-  try {
+  keepingTurns(() => {
     while (waiting[0]?.isReady()) {
       waiting.shift().action();
     }
+  });
+}
+
+/** Call `action`. If it opens a message or a list, the actions that wait are meant for that. */
+export function keepingTurns(action) {
+  const wasRunning = isRunning;
+  isRunning = true;
+  try {
+    action();
   } finally {
-    isRunning = false;
+    isRunning = wasRunning;
   }
 }
 

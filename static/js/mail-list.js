@@ -131,6 +131,11 @@ export function chooseList(url, page = null) {
   }
 }
 
+/** Do not show the kept rows of a list again, because their addresses are outdated. */
+export function forgetList(url) {
+  delete kept.get(url)?.nodes;
+}
+
 function keepList() {
   if (document.getElementById("list") && !isListBusy()) {
     section.querySelectorAll(":scope > .done").forEach((note) => note.remove());

@@ -42,6 +42,9 @@ export function afterActions(send) {
   return sent;
 }
 
+/** Resolves when the server has answered all actions so far, also one that is just being applied. */
+export const allAnswered = () => Promise.resolve().then(() => afterActions(() => {}));
+
 /**
  * Show the result of an action at once, and then tell the server, after the earlier actions. Return whether it has agreed.
  *

@@ -85,9 +85,8 @@ class PeopleField extends HTMLElement {
     input.addEventListener("blur", () => {
       this.#close();
       // In another window, the user may be looking up the rest of an address.
-      if (document.activeElement !== input) {
-        this.check();
-      }
+      // A script that moves the form gives the focus back at once.
+      queueMicrotask(() => document.activeElement !== input && this.check());
     });
     input.addEventListener("paste", (event) => this.#insert(event, event.clipboardData.getData("text/plain")));
     input.addEventListener("drop", (event) => this.#insert(event, event.dataTransfer.getData("text/plain")));

@@ -2,8 +2,9 @@
 
 import { tr } from "./i18n.js";
 import { copyLink } from "./files/copy-link.js";
+import { keysOf, noteChange } from "./files/unanswered.js";
 import { isPlainClick, loadPage } from "./navigation.js";
-import { showNotice } from "./notice.js";
+import { afterActions, showNotice } from "./notice.js";
 
 const showError = (error) => showNotice(tr("That did not work. {reason}", { reason: error.message }));
 
@@ -15,7 +16,9 @@ async function share(link) {
 /** Submit a form that restores a version, and show the file at `url`. The answer has such a form for the replaced version. */
 async function restore(viewer, form, url, { canUndo }) {
   const from = viewer.chosen();
-  const answer = await loadPage(form.getAttribute("action"), { method: "POST", body: new URLSearchParams(new FormData(form)) });
+  const body = new URLSearchParams(new FormData(form));
+  const keys = [url, ...keysOf(body.get("folder"), [{ name: body.get("name") }])];
+  const answer = await noteChange(keys, afterActions(() => loadPage(form.getAttribute("action"), { method: "POST", body })));
   await viewer.showChanged(url, from);
   if (viewer.chosen() === url) {
     const undo = () => restore(viewer, answer.querySelector(".done form"), url, { canUndo: false }).catch(showError);

@@ -4,6 +4,7 @@
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
 import { isComposing, shortcutKey, tr } from "./i18n.js";
+import { whenAnswered } from "./files/unanswered.js";
 import { isPlainClick, parsePage } from "./navigation.js";
 import { hideNotice } from "./notice.js";
 import { connectActions } from "./viewer-actions.js";
@@ -35,6 +36,7 @@ async function fetchPage(url) {
 }
 
 async function fetchViewer(url) {
+  await whenAnswered([url]);
   const viewer = (await fetchPage(url)).querySelector("[data-viewer]");
   if (!viewer) {
     throw new Error("The response is another page, for example the login."); // not translated

@@ -6,7 +6,7 @@ import { postForm } from "../http.js";
 import { isComposing, shortcutKey, tr, trc } from "../i18n.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../navigation.js";
 import { showNotice } from "../notice.js";
-import { beginLoading, changes, etagOf, expected, isSending, perform, showResult } from "./changes.js";
+import { beginLoading, changes, expected, isSending, perform, presentOf, showResult } from "./changes.js";
 import { addDays, addMonths, startOfWeek } from "./dates.js";
 import { changeOfForm, deletionOf, pathOf } from "./effects.js";
 import { takeResult } from "./forms.js";
@@ -59,11 +59,15 @@ function setTitle(text) {
 
 const isGone = (url) => expected.get(url) === null || expected.get(url.split("/", 3).join("/"))?.isShown === false;
 
+const lastOfEach = (list, keyOf) => [...new Map(list.map((each) => [keyOf(each), each])).values()];
+
 /** Return the events of the grid as the user has changed them. Those of the agenda have only their addresses. */
 function shownEvents() {
   const listed = [...document.querySelectorAll("#agenda [data-open]")].map((link) => ({ url: link.getAttribute("href") }));
   const events = [...listed, ...state.events, ...[...expected.values()].filter((each) => each?.id)];
-  return [...new Map(events.map((each) => [each.url, each])).values()].filter(({ url }) => !isGone(url));
+  // A view that lacks only the latest change can have an expected event under its next address.
+  const distinct = lastOfEach(events, (each) => presentOf(each).url);
+  return lastOfEach(distinct, (each) => each.url).filter(({ url }) => !isGone(url));
 }
 
 function drawFrame({ view, date }) {
@@ -184,6 +188,18 @@ async function scopeOf(event) {
   return dialog.returnValue;
 }
 
+/** Send an action on an event, whose address and ETag the earlier ones may have changed. */
+const post = (event, path, fields) => postForm(presentPath(event, path), new URLSearchParams({ ...fields, etag: presentOf(event).etag }));
+
+const presentPath = (event, path) => pathOf(presentOf(event).url, path.split("/")[3]);
+
+/** Return the address that the details or the form of an event have after the user's changes. */
+function locate(address) {
+  const { pathname, search } = new URL(address, location.href);
+  const event = shownEvents().find(({ url }) => url === pathOf(pathname, "events") + search);
+  return event ? presentPath(event, pathname) : address;
+}
+
 async function move(event, times) {
   const scope = (times.start !== event.start || times.end !== event.end) && (await scopeOf(event));
   if (!scope) {
@@ -192,11 +208,9 @@ async function move(event, times) {
   }
   perform({
     effects: [[event.url, event, { ...event, ...times }]],
-    send: () => postForm(event.moveUrl, new URLSearchParams({ ...times, scope, etag: etagOf(event) })),
+    send: () => post(event, event.moveUrl, { ...times, scope }),
     text: tr("Event moved"),
     canUndo: true,
-    // Moving more of a series changes the addresses of its events.
-    etag: event.repeats && scope !== "this" ? "" : event.etag,
   });
 }
 
@@ -205,7 +219,7 @@ async function remove(event) {
   if (scope) {
     perform({
       effects: deletionOf(event.url, scope, shownEvents()),
-      send: () => postForm(pathOf(event.url, "delete"), new URLSearchParams({ scope, etag: etagOf(event) })),
+      send: () => post(event, pathOf(event.url, "delete"), { scope }),
       text: tr("Event deleted"),
       canUndo: true,
     });
@@ -233,6 +247,7 @@ const panel = new Panel(byId("panel"), {
   submit: ({ form, body, send }) => perform({ ...changeOfForm(form, body, shownEvents(), state.zone), send }),
   closed: () => grid.restoreFocus(),
   missed: refresh,
+  locate,
 });
 
 const smallMonth = new SmallMonth(byId("small-month"), (date) => {

@@ -3,25 +3,20 @@
 import { postForm } from "../http.js";
 import { tr } from "../i18n.js";
 import { act, showNotice } from "../notice.js";
+import { Successors } from "./successors.js";
 
 /** What the user has made of events, tasks and calendars, by their addresses. null stands for one that is gone. */
 export const expected = new Map();
 /** Gets "expected" when that map has changed, and "answered" when a request has ended. */
 export const changes = new EventTarget();
 
-const etags = new Map(); // for those in the grid, the ETags after the changes that it does not show yet
+const successors = new Successors(); // of the changes that the grid does not show yet
 let steps = 0; // requests that have begun, plus those that have ended
-let running = null;
-let lastAction = null;
+let running = 0;
 
-export const isSending = () => running !== null;
-export const etagOf = (event) => etags.get(event.etag) ?? event.etag;
-
-/** Wait until the server has answered the changes so far. */
-export async function confirmed() {
-  await lastAction;
-  await running;
-}
+export const isSending = () => running > 0;
+/** Return the `url` and `etag` that an event of the page has after the changes that the server has answered. */
+export const presentOf = (event) => successors.present(event);
 
 /**
  * Call this before a view is loaded, and its result afterwards. It ends the expectations if the view has all changes.
@@ -33,34 +28,33 @@ export function beginLoading() {
     if (before === steps) {
       expected.clear();
       if (!isHeld) {
-        etags.clear();
+        successors.clear();
       }
     }
   };
 }
 
-async function tracked(send, etag) {
+async function tracked(send) {
   steps++;
-  const sent = send();
-  running = sent.catch(() => {});
+  running++;
   try {
-    const result = await sent;
-    if (etag && result.etag) {
-      etags.set(etag, result.etag);
-    }
+    const result = await send();
+    successors.add(result.successors ?? []);
     return result;
   } finally {
     steps++;
-    running = null;
+    running--;
     changes.dispatchEvent(new Event("answered"));
   }
 }
 
-async function sendUndo({ undo }) {
+async function sendUndo({ undo, successors: undone = [] }) {
   if (!undo) {
     throw new Error(tr("This change cannot be undone."));
   }
-  return postForm("/calendar/undo", new URLSearchParams({ undo }));
+  const result = await postForm("/calendar/undo", new URLSearchParams({ undo }));
+  successors.addUndo(undone, result.etag);
+  return result;
 }
 
 /** Tell what the server has done, and offer to take it back. */
@@ -72,28 +66,27 @@ export function showResult(result) {
  * Show a change at once, and send it. Return whether the server has agreed.
  *
  * `effects` has an address, its value before and its value after, for each thing that changes. `send()` returns the server's
- * result. `etag` is that of the event in the grid, if a further change can build on this one.
+ * result.
  */
-export function perform({ effects = [], send, text, canUndo = false, etag = "" }) {
+export function perform({ effects = [], send, text, canUndo = false }) {
   let isApplied = false;
   const show = (isAfter) => {
     isApplied = isAfter;
     effects.forEach(([url, before, after]) => expected.set(url, isAfter ? after : before));
     changes.dispatchEvent(new Event("expected"));
   };
-  lastAction = act({
+  return act({
     apply: () => show(true),
     revert: () => show(false),
     text,
     async send() {
-      const result = await tracked(send, etag);
+      const result = await tracked(send);
       // It can know more, such as that a room is not free.
       if (isApplied && (result.message !== text || (canUndo && !result.undo))) {
         showResult(result);
       }
       return result;
     },
-    undo: canUndo ? (result) => tracked(() => sendUndo(result), etag) : undefined,
+    undo: canUndo ? (result) => tracked(() => sendUndo(result)) : undefined,
   });
-  return lastAction;
 }

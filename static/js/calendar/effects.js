@@ -44,7 +44,7 @@ function saving(url, body, events, zone) {
   }
   const [event] = within(url, "this", events);
   const effects = event ? [[url, event, { ...event, ...texts, ...times }]] : [];
-  return { text: tr("Event saved"), effects, etag: event?.repeats ? "" : event?.etag };
+  return { text: tr("Event saved"), effects };
 }
 
 /** Return the options of `perform` for a form of the dialog. */

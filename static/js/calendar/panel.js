@@ -3,8 +3,7 @@
 import { tr } from "../i18n.js";
 import { holdPage } from "../leaving.js";
 import { loadPage } from "../navigation.js";
-import { hideNotice, showNotice } from "../notice.js";
-import { confirmed } from "./changes.js";
+import { allAnswered, hideNotice, showNotice } from "../notice.js";
 import { hasDraft } from "./drafts.js";
 import { enhance } from "./forms.js";
 
@@ -13,7 +12,7 @@ export class Panel {
   #actions;
   #opening = new AbortController();
 
-  /** `actions`: submit(submission), which returns when the server has answered, closed() and missed(). */
+  /** `actions`: submit(submission), which returns when the server has answered, closed(), missed() and locate(url). */
   constructor(dialog, actions) {
     this.#dialog = dialog;
     this.#actions = actions;
@@ -42,7 +41,7 @@ export class Panel {
   async #load(url, early, signal) {
     const isSubmitted = () => "isSubmitted" in early.dataset;
     const isWanted = () => isSubmitted() || (!signal.aborted && this.#dialog.open);
-    const loading = loadContent(url);
+    const loading = loadContent(url, this.#actions.locate);
     early.onsubmit = (event) => {
       event.preventDefault();
       if (isChanged(early)) {
@@ -172,9 +171,9 @@ export class Panel {
 
 const isChanged = ({ elements: { title } }) => title.value !== title.defaultValue;
 
-async function loadContent(url) {
+async function loadContent(url, locate) {
   if (new URL(url, location.href).pathname !== "/calendar/new") {
-    await confirmed();
+    await allAnswered();
   }
-  return (await loadPage(url)).querySelector("[data-panel]");
+  return (await loadPage(locate(url))).querySelector("[data-panel]");
 }

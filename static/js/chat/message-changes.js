@@ -2,7 +2,7 @@
 
 import { userName } from "../http.js";
 import { tr } from "../i18n.js";
-import { act, hideNotice } from "../notice.js";
+import { act, allAnswered, hideNotice } from "../notice.js";
 import { partToChange } from "./message-elements.js";
 import { ask, channelUrl } from "./requests.js";
 
@@ -98,7 +98,11 @@ export class MessageChanges {
   /** Return the text of a message as it was typed. Throws RequestFailed. */
   async source(id) {
     const edit = this.#unconfirmed.get(id);
-    return edit ? edit.state : (await ask(channelUrl(this.#channel, `messages/${id}`))).text;
+    if (edit) {
+      return edit.state;
+    }
+    await allAnswered(); // An edit can wait behind another action.
+    return (await ask(channelUrl(this.#channel, `messages/${id}`))).text;
   }
 
   #change(id, path, detail, { states: [before, after], show, json, text }) {

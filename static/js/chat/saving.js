@@ -2,7 +2,7 @@
 
 import { postForm } from "../http.js";
 import { tr } from "../i18n.js";
-import { act, showNotice } from "../notice.js";
+import { act, afterActions, showNotice } from "../notice.js";
 import { showTime } from "../times.js";
 import { savingOf, showSaved } from "./saved-marks.js";
 
@@ -40,7 +40,7 @@ form.addEventListener("submit", async (event) => {
     dialog.close();
   }
   try {
-    const answer = await save(channel, message, time);
+    const answer = await afterActions(() => save(channel, message, time));
     const text = document.createElement("time");
     text.dataset.style = "event";
     showTime(text, new Date(answer.remind_at * 1000));

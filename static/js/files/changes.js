@@ -4,10 +4,11 @@
 
 import { numberText, tr, trc, trn } from "../i18n.js";
 import { postJson } from "../http.js";
-import { act, hideNotice, showNotice } from "../notice.js";
+import { act, afterActions, allAnswered, hideNotice, showNotice } from "../notice.js";
 import * as texts from "./change-texts.js";
 import { askName, choose } from "./dialogs.js";
 import { entryOf, showStar } from "./listing.js";
+import { keysOf, noteChange, whenAnswered } from "./unanswered.js";
 
 // Entries in one request: few enough to show progress. The server accepts up to 500.
 const BATCH = 100;
@@ -17,7 +18,8 @@ const MAX_REFUSALS = 5;
 
 const itemsOf = (entries) => entries.map(({ name, version }) => ({ name, version }));
 const anyVersion = (entries) => entries.map(({ name }) => ({ name, version: "" }));
-const post = (url, json, count) => postJson(url, json, { keepalive: count <= MAX_KEPT_ALIVE });
+// A row can be older than the user's last change of its entry, which is no conflict.
+const post = (url, json, count) => postJson(url, { ...json, accepts_own: true }, { keepalive: count <= MAX_KEPT_ALIVE });
 
 /** Return the shared folder or team folder that contains a folder, or "" for the user's own. */
 const shareOf = (folderId) => folderId.slice(0, folderId.indexOf(":") + 1);
@@ -67,6 +69,7 @@ export class Changes {
   async move(entries, folder, target) {
     if (shareOf(target.id) === shareOf(folder) || await acceptsEndings(entries, folder, target)) {
       this.#takeAway(entries, folder, {
+        keys: keysOf(target.id, entries),
         text: (some) => texts.moved(some, target.name),
         send: () => this.#send("/file/move", entries, { folder, target: target.id }),
         undo: ({ done }) => this.#send("/file/move", anyVersion(done), { folder: target.id, target: folder }),
@@ -82,7 +85,8 @@ export class Changes {
       this.#listing.clearSelection();
       try {
         // One at a time, because large files take a while.
-        const { done } = await this.#listing.hold(this.#send("/file/copy", entries, { folder, target: target.id }, 1));
+        const copying = afterActions(() => this.#send("/file/copy", entries, { folder, target: target.id }, 1));
+        const { done } = await this.#listing.hold(copying);
         showNotice(texts.copied(done, target.name));
       } catch (error) {
         showNotice(tr("That did not work. {reason}", { reason: error.message }));
@@ -125,7 +129,7 @@ export class Changes {
     const key = `${folder}/${name}`;
     let renamed = {};
     let problem = "";
-    const isAgreed = this.#act({
+    const isAgreed = this.#act(keysOf(folder, [{ name: shown }, { name }]), {
       apply: () => this.#listing.showName(folder, shown, name),
       revert: () => this.#listing.showName(folder, name, shown),
       send: async () => {
@@ -165,7 +169,7 @@ export class Changes {
         await post(isStarred ? "/file/star" : "/file/unstar", { folder, items: anyVersion(some) }, some.length);
       }
     };
-    this.#act({
+    this.#act([], {
       text: isAdding ? texts.starred(changed) : texts.unstarred(changed),
       apply: () => show(isAdding),
       revert: () => show(!isAdding),
@@ -174,14 +178,19 @@ export class Changes {
     });
   }
 
-  /** Like `act`, and the list is not reloaded while the server lags behind it. */
-  #act({ undo, ...action }) {
-    return this.#listing.hold(act({ ...action, undo: undo && ((answer) => this.#listing.hold(undo(answer))) }));
+  /** Like `act`. While the server lags behind the list, that is not reloaded, and requests about `keys` wait. */
+  #act(keys, { apply, revert, ...action }) {
+    const held = (change) => () => {
+      this.#listing.hold(noteChange(keys, allAnswered()));
+      change();
+    };
+    return act({ ...action, apply: held(apply), revert: held(revert) });
   }
 
-  #takeAway(entries, folder, { text, send, undo }) {
+  #takeAway(entries, folder, { keys: arrivals = [], text, send, undo }) {
+    const keys = [...keysOf(folder, entries), ...arrivals];
     let putBack;
-    this.#act({
+    this.#act(keys, {
       text: text(entries),
       apply: () => (putBack = this.#listing.remove(folder, entries)),
       revert: () => putBack(),
@@ -189,7 +198,7 @@ export class Changes {
       send: async () => {
         const answer = await send();
         if (answer.done.length < entries.length) {
-          showNotice(text(answer.done), () => this.#act({ apply() {}, revert() {}, send: () => undo(answer) }));
+          showNotice(text(answer.done), () => this.#act(keys, { apply() {}, revert() {}, send: () => undo(answer) }));
         }
         return answer;
       },
@@ -235,6 +244,7 @@ async function restore(trashIds) {
 /** Name the shares and links that a move would end, which no undo brings back. Return whether to move. */
 async function acceptsEndings(entries, folder, target) {
   const endings = [];
+  await whenAnswered(keysOf(folder, entries));
   for (const [some] of batches(entries)) {
     endings.push(...(await postJson("/file/endings", { folder, target: target.id, items: itemsOf(some) })).would_end);
   }

@@ -3,6 +3,7 @@
 import { shortcutKey, tr } from "../i18n.js";
 import { getJson } from "../http.js";
 import { showTime } from "../times.js";
+import { whenAnswered } from "./unanswered.js";
 
 const PAGE = 200;
 // Maximum of the server.
@@ -308,13 +309,14 @@ export class Listing extends EventTarget {
     row?.querySelector(".name a").focus(options);
   }
 
-  fetch(folder, cursor, limit = PAGE) {
+  async fetch(folder, cursor, limit = PAGE) {
+    await whenAnswered([folder]); // It may be on its way back from the trash.
     return getJson(`/file/list?${new URLSearchParams({ folder, cursor, limit, ...this.order })}`);
   }
 
   row(entry) {
     const row = this.template.firstElementChild.cloneNode(true);
-    Object.assign(row.dataset, { name: entry.name, version: entry.version, kind: entry.kind, id: entry.id, details: entry.details });
+    Object.assign(row.dataset, { name: entry.name, version: entry.version, kind: entry.kind, id: entry.id });
     const box = checkboxOf(row);
     box.value = `${entry.version}:${entry.name}`;
     box.setAttribute("aria-label", tr("Select {name}", { name: entry.name }));
@@ -459,9 +461,9 @@ function tableBody(rows) {
 
 /** Return the entry of a row, with the fields that actions need. */
 export function entryOf(row) {
-  const { name, version, kind, id, details } = row.dataset;
+  const { name, version, kind, id } = row.dataset;
   const isStarred = row.querySelector('[data-do="star"]').ariaPressed === "true";
-  return { name, version, kind, id, details, isStarred, page: row.querySelector(".name a").href };
+  return { name, version, kind, id, isStarred, page: row.querySelector(".name a").href };
 }
 
 export function showStar(row, isStarred) {

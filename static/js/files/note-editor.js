@@ -11,12 +11,13 @@ const area = root.querySelector("textarea");
 const find = (name) => root.querySelector(`[data-note-${name}]`);
 const file = { ...root.dataset };
 let savedText = area.defaultValue;
-let isSaving = false;
+let unconfirmed = null; // the fields of a save without an answer, which may have changed the ETag
+let saving = Promise.resolve();
 let isKept = true;
 
 const draftKey = () => `note:${userName}:${file.folder}/${file.name}`;
 const hasChanges = () => area.value !== savedText;
-const edit = () => ({ folder: file.folder, name: file.name, etag: file.etag, text: area.value.toWellFormed?.() ?? area.value });
+const edit = (text = area.value) => ({ folder: file.folder, name: file.name, etag: file.etag, text: text.toWellFormed?.() ?? text });
 
 // The draft
 
@@ -33,7 +34,7 @@ function storeDraft(draft) {
 }
 
 function keepDraft() {
-  storeDraft(hasChanges() ? { text: area.value, etag: file.etag } : null);
+  storeDraft(hasChanges() ? { text: area.value, etag: file.etag, unconfirmed } : null);
   const unsaved = isKept ? tr("Unsaved changes") : tr("Unsaved changes, which a reload would lose");
   find("state").textContent = hasChanges() ? unsaved : tr("Saved");
 }
@@ -52,6 +53,7 @@ function restoreDraft() {
   if (draft && !hasChanges() && draft.text !== savedText) {
     area.value = draft.text;
     file.etag = draft.etag;
+    unconfirmed = draft.unconfirmed ?? null;
     find("restored").hidden = false;
   }
   if (hasChanges()) {
@@ -64,6 +66,7 @@ function restoreDraft() {
 find("discard").addEventListener("click", () => {
   area.value = savedText;
   file.etag = root.dataset.etag;
+  unconfirmed = null;
   find("restored").hidden = true;
   keepDraft();
   showPreview(false);
@@ -77,26 +80,37 @@ function showProblem(text, canConvert = false) {
   find("convert").hidden = !canConvert;
 }
 
-async function save(asUtf8 = false) {
-  if (isSaving || area.readOnly) {
-    return;
-  }
-  isSaving = true;
-  const text = area.value;
+/** Save the text after the save that is running, whose answer has the ETag for it. */
+function save(asUtf8 = false) {
+  const isSent = unconfirmed?.text === area.value;
+  saving = saving.then(() => !area.readOnly && (!isSent || hasChanges()) && saveNow(asUtf8));
+}
+
+async function saveNow(asUtf8) {
   showProblem("");
-  find("state").textContent = tr("Saving…");
   try {
-    const saved = await postJson("/file/edit", { ...edit(), as_utf8: asUtf8 }, { isRepeatable: true });
-    savedText = text;
-    continueWith(saved);
-    if (asUtf8) {
-      find("charset").textContent = "UTF-8";
+    // Repeating a save does no harm. Without its ETag, the next one would be in conflict with it.
+    if (unconfirmed && unconfirmed.text !== area.value) {
+      await send(unconfirmed);
     }
+    await send({ text: area.value, asUtf8 });
   } catch (error) {
+    unconfirmed = error.retryable === false ? null : unconfirmed;
     showProblem(tr("Not saved. {reason}", { reason: error.message }), error.status === 422);
   } finally {
-    isSaving = false;
     keepDraft();
+  }
+}
+
+async function send({ text, asUtf8 }) {
+  unconfirmed = { text, asUtf8 };
+  keepDraft();
+  find("state").textContent = tr("Saving…");
+  const saved = await postJson("/file/edit", { ...edit(text), as_utf8: asUtf8 }, { isRepeatable: true });
+  [savedText, unconfirmed] = [text, null];
+  continueWith(saved);
+  if (asUtf8) {
+    find("charset").textContent = "UTF-8";
   }
 }
 

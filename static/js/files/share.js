@@ -3,8 +3,12 @@
 import { tr } from "../i18n.js";
 import { activateCopyButtons } from "../copy.js";
 import { request } from "../http.js";
+import { holdPage } from "../leaving.js";
+import { afterActions, showNotice } from "../notice.js";
+import { keysOf, noteChange, whenAnswered } from "./unanswered.js";
 
 const load = async (url, options) => (await request(url, options)).text();
+const edited = new WeakSet(); // forms with input that is not submitted
 let isLoading = false;
 
 // A changed right is saved at once.
@@ -13,41 +17,112 @@ document.addEventListener("change", ({ target }) => {
   form?.requestSubmit(form.querySelector('[value="share"]'));
 });
 
+document.addEventListener("input", ({ target }) => target.form && edited.add(target.form));
+document.addEventListener("submit", ({ target: form }) => {
+  edited.delete(form);
+  // Each of a person's two forms repeats a field of the other one, and would take its change back.
+  for (const copy of form.closest(".people li")?.querySelectorAll('[type="hidden"]:is([name="role"], [name="expires"])') ?? []) {
+    copy.value = form.elements[copy.name]?.value ?? copy.value;
+  }
+});
+
+/** Return what identifies a form, also in the next content. */
+function keyOf(form) {
+  const fields = form.querySelectorAll('[type="hidden"]:is([name="user"], [name="token"], [name="complete"]), [name="do"]');
+  return [...fields].map((field) => field.value).join();
+}
+
+function parse(html) {
+  const template = document.createElement("template");
+  template.innerHTML = html;
+  const parts = document.importNode(template.content, true);
+  activateCopyButtons(parts);
+  return parts;
+}
+
+/** Show the content after the forms `sent`. What the user has opened or entered in others stays. */
+function update(content, parts, sent) {
+  const focused = document.activeElement;
+  const present = new Map([...parts.querySelectorAll("form")].map((form) => [keyOf(form), form]));
+  for (const form of content.querySelectorAll("form")) {
+    const next = present.get(keyOf(form));
+    if (next && (edited.has(form) || !sent.has(form))) {
+      next.closest("details")?.toggleAttribute("open", form.closest("details").open);
+      if (edited.has(form) || form.contains(focused)) {
+        next.replaceWith(form);
+      }
+    }
+  }
+  content.replaceChildren(parts);
+  (content.contains(focused) ? focused : content.querySelector("input:not([type=hidden])"))?.focus();
+}
+
+function createProblem(text) {
+  return Object.assign(document.createElement("p"), { className: "problem", role: "alert", textContent: text });
+}
+
+/** Send the forms in `content` one after the other, until `signal` aborts. Only the last answer has all changes, and is shown. */
+function sendForms(content, keys, signal) {
+  const sending = []; // the bodies of the requests, in their order
+  const sent = new Set();
+  let answer = null;
+  let problems = [];
+
+  async function send({ target: form, submitter }, body) {
+    let problem;
+    submitter.ariaBusy = "true";
+    try {
+      answer = parse(await noteChange(keys, afterActions(() => load("/file/share", { method: "POST", body }))));
+      sent.add(form);
+      problem = [...answer.children].find((each) => each.matches(".problem"));
+    } catch (error) {
+      problem = createProblem(error.message);
+      edited.add(form);
+    }
+    submitter.ariaBusy = null;
+    sending.shift();
+    problems.push(...(problem ? [problem] : []));
+    if (signal.aborted && problem) {
+      showNotice(tr("That did not work. {reason}", { reason: problem.textContent }));
+    } else if (!signal.aborted && !sending.length) {
+      if (answer) {
+        update(content, answer, sent);
+      }
+      content.prepend(...problems);
+      [answer, problems] = [null, []];
+      sent.clear();
+    }
+    return !problem;
+  }
+
+  content.addEventListener("submit", (event) => {
+    event.preventDefault();
+    const body = new URLSearchParams(new FormData(event.target, event.submitter));
+    // A double click creates one link.
+    if (String(body) !== sending.at(-1)) {
+      sending.push(String(body));
+      holdPage(send(event, body));
+    }
+  }, { signal });
+}
+
 /** Show with whom the file or folder `name` in `folder` is shared. Return when the dialog is closed. */
 export async function share(folder, name) {
   const dialog = document.querySelector('[data-dialog="share"]');
   const content = dialog.querySelector("[data-content]");
-  const fill = (html) => {
-    content.innerHTML = html;
-    activateCopyButtons(content);
-  };
+  const keys = keysOf(folder, [{ name }]);
   if (isLoading) {
     return; // After a double click, each form would be sent twice.
   }
   isLoading = true;
-  fill(await load(`/file/share?${new URLSearchParams({ folder, name })}`).finally(() => (isLoading = false)));
+  await whenAnswered(keys);
+  content.replaceChildren(parse(await load(`/file/share?${new URLSearchParams({ folder, name })}`).finally(() => (isLoading = false))));
   dialog.querySelector("[data-title]").textContent = tr("Share “{name}”", { name });
-  const submit = async (event) => {
-    event.preventDefault();
-    const { submitter } = event;
-    const body = new URLSearchParams(new FormData(event.target, submitter));
-    submitter.disabled = true;
-    try {
-      fill(await load("/file/share", { method: "POST", body }));
-      content.querySelector("input:not([type=hidden])")?.focus();
-    } catch (error) {
-      submitter.disabled = false;
-      const problem = document.createElement("p");
-      problem.className = "problem";
-      problem.setAttribute("role", "alert");
-      problem.textContent = error.message;
-      content.prepend(problem);
-    }
-  };
-  content.addEventListener("submit", submit);
+  const opening = new AbortController();
+  sendForms(content, keys, opening.signal);
   await new Promise((resolve) => {
     dialog.addEventListener("close", resolve, { once: true });
     dialog.showModal();
   });
-  content.removeEventListener("submit", submit);
+  opening.abort();
 }

@@ -6,6 +6,7 @@ import { getJson } from "../http.js";
 import { sizeText } from "../sizes.js";
 import { choose } from "./dialogs.js";
 import { createTransfer } from "./transfers.js";
+import { keysOf, whenAnswered } from "./unanswered.js";
 
 const MAX_CONCURRENT = 2;
 // Pauses before an upload is repeated, in seconds. The last one is used again, for about an hour.
@@ -108,11 +109,15 @@ export class Uploads extends EventTarget {
   }
 
   next() {
-    const sending = this.queue.filter((upload) => upload.state === "sending").length;
-    const waiting = this.queue.filter((upload) => upload.state === "waiting");
-    for (const upload of waiting.slice(0, Math.max(0, MAX_CONCURRENT - sending))) {
-      upload.state = "sending";
-      this.run(upload);
+    const sending = this.queue.filter((upload) => upload.state === "sending");
+    for (const upload of this.queue) {
+      // Of two with the same name, the second has to find the first one stored.
+      const isRival = (other) => other.folder === upload.folder && other.name === upload.name;
+      if (upload.state === "waiting" && sending.length < MAX_CONCURRENT && !sending.some(isRival)) {
+        upload.state = "sending";
+        sending.push(upload);
+        this.run(upload);
+      }
     }
     if (!this.running) {
       this.choiceForAll = "";
@@ -208,6 +213,7 @@ export class Uploads extends EventTarget {
   async resolveConflict(upload) {
     const query = new URLSearchParams({ folder: upload.folder, name: upload.name, upload: upload.id });
     const url = `/file/entry?${query}`;
+    await whenAnswered([upload.folder, ...keysOf(upload.folder, [{ name: upload.name }])]);
     const { entry, is_stored: isStored } = await getJson(url);
     if (isStored) {
       return null;
