@@ -142,7 +142,7 @@ NOT_EXECUTED = {
     r"apt install .*": "needs the network",
     r"scripts/lock( .*)?|npm (outdated|install .*)": "needs the network, and changes the locks",
     r"pip install -c \S+ -e '\.\[bench\]'": "needs the network, because no test uses these packages",
-    r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
+    r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run( .*)?": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
     r"npm (ci|test|run (lint|types))|node --test \S+|tsc --checkJs --strict": "steps of .ci/run",
     r"time python -X importtime .*": "measures a command that local_cluster.sh runs",
