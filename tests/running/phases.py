@@ -14,9 +14,16 @@ _WITH_SERVERS: Final = re.compile(
     r"""tests\.(
         processes\..* | packaging\.test_(install|lower_bounds) | bench\.test_(day|everyday|failover)
       | compatibility\.test_(offered|old_commands|release_data)
-      | documentation\.test_(commands|three_machines|upgrade)
-      | imap\.test_thunderbird | web\.dav\.test_programs | web\.nextcloud\.test_desktop_client
-      | store\.client\.test_object_table
+      | documentation\.test_(commands|three_machines|upgrade.*)
+      | deploy\.(floating\.test_keeper | dns\.test_(providers|records) | test_(agent|fork_server|joining))
+      | deploy\.test_backup_(host|process) | cli\.backups\.test_restored_cloud
+      | store\.(server\.test_table | coordinator\.test_(group|admission))
+      | store\.client\.test_(postgres_.*|turns|database_records|check_store|object_table)
+      | services\.(mail\.test_imports | previews\.test_(libreoffice|previews))
+      | smtp\.test_(rspamd|real_servers|postfix_comparison|node) | lb\.test_(certificate|node)
+      | imap\.test_(thunderbird|programs|like_dovecot)
+      | web\.(dav\.test_(programs|current_rclone) | nextcloud\.test_desktop_client | test_workers)
+      | web\.(api\.test_description | core\.test_postgres_streams | files\.test_office_files)
     )""",
     re.VERBOSE,
 )
