@@ -20,6 +20,17 @@ test("events follow a split of their series, and its undo", () => {
   assert.deepEqual(present(), ["/a?at=1 3", "/a?at=2 3"]);
 });
 
+test("an event that “Undo” brings back follows the changes that a view has shown meanwhile", () => {
+  const successors = new Successors();
+  const [first, second] = [["1", "2"], ["2", "3"]].map(([etag, newEtag]) => [{ url: "/a", etag, newUrl: "/a", newEtag }]);
+  successors.add(first);
+  successors.add(second);
+  successors.clear();
+  assert.equal(successors.present({ url: "/a", etag: "1" }).etag, "1");
+  successors.addUndo(second, "4");
+  assert.deepEqual(["1", "2", "3"].map((etag) => successors.present({ url: "/a", etag }).etag), ["4", "4", "4"]);
+});
+
 test("an event does not follow past a change by somebody else", () => {
   const successors = new Successors();
   successors.add(SPLIT);

@@ -3,9 +3,14 @@
 
 /** @typedef {{url: string, etag: string, newUrl: string, newEtag: string}} Successor */
 
+const KEPT_CHANGES = 20;
+
 export class Successors {
   /** @type {Successor[][]} */
   #changes = [];
+  /** @type {Successor[][]} Those that the loaded view has. “Undo” brings back an event from before them. */
+  #shown = [];
+  #hasUndo = false;
 
   /** @param {Successor[]} successors of one change */
   add(successors) {
@@ -17,16 +22,20 @@ export class Successors {
    * @param {string} etag of the restored event
    */
   addUndo(successors, etag) {
+    this.#hasUndo = true;
     this.add(successors.map(({ url, newUrl, newEtag }) => ({ url: newUrl, etag: newEtag, newUrl: url, newEtag: etag })));
   }
 
+  /** Call this when a view has all changes. */
   clear() {
+    this.#shown = [...this.#shown, ...this.#changes].slice(-KEPT_CHANGES);
     this.#changes = [];
+    this.#hasUndo = false;
   }
 
   /** @param {{url: string, etag?: string}} event Those of the agenda have no ETag. */
   present({ url, etag }) {
-    for (const successors of this.#changes) {
+    for (const successors of this.#hasUndo && etag ? [...this.#shown, ...this.#changes] : this.#changes) {
       const [path] = url.split("?");
       const found = successors.find((each) => [url, path].includes(each.url) && each.etag === (etag ?? each.etag));
       if (found) {
