@@ -454,8 +454,8 @@ class Shares(Generic[Checked]):
         if current is None or current.id != entry.id:
             raise NoSuchEntry(tr("“{name}” does not exist", name=entry.name))
         current = await self._tree.with_size(current)
-        operations = [if_unchanged(current), put_node(current, current.folder)]
-        await self._tree.writable_row().mutate(operations)
+        node = put_node(current, current.folder)
+        await self._tree.writable_row().mutate([if_unchanged(current), node])
         return current
 
     @retry_on_conflict
