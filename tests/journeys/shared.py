@@ -59,7 +59,8 @@ class SharedServers:
     """`cluster` and `browser` are available between `acquire` and `release`."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        self._users = 0  # A journey can run another one.
         self._root: Path | None = None
         self._idle_timer: threading.Timer | None = None
         self._cluster: VisitedCluster | None = None
@@ -84,8 +85,8 @@ class SharedServers:
 
     def acquire(self, chromium: str, store: str) -> None:
         """Begin a test. `chromium` is an executable. See `Journey.store`."""
-        if self._idle_timer is not None:
-            self._idle_timer.cancel()
+        with self._lock:
+            self._users += 1
         if store != self._store:
             self.stop()
             self._store = store
@@ -101,10 +102,18 @@ class SharedServers:
         return list(self._root.glob("data/logs/*.log")) if self._root else []
 
     def release(self) -> None:
+        self._users -= 1
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
         # Not a timer of the reactor, because trial reports its pending calls as errors.
-        self._idle_timer = threading.Timer(_IDLE_TIMEOUT_S, self.stop)
+        self._idle_timer = threading.Timer(_IDLE_TIMEOUT_S, self._stop_if_unused)
         self._idle_timer.daemon = True
         self._idle_timer.start()
+
+    def _stop_if_unused(self) -> None:
+        with self._lock:
+            if not self._users:
+                self.stop()
 
     def stop(self) -> None:
         """Stop the cluster. The browser belongs to the main thread and ends with the process."""

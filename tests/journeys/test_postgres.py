@@ -131,7 +131,6 @@ class PostgresJourney(Journey):
         journey.run(result)
         problems = [failure.getTraceback() for _, failure in result.errors + result.failures]
         self.assertEqual(result.successes, 1, "\n".join(problems))
-        super().setUp()  # The journey has released the cluster.
 
     def use_sharing(self):
         linda, max_ = self.users("linda", "max")
