@@ -18,9 +18,6 @@ echo "nameserver 127.0.0.1" >/etc/resolv.conf
 mkdir /opt/dependencies
 ln -s /opt/packages/* /opt/dependencies
 rm -f /opt/dependencies/{*penncloud*,pip,pip-*}
-# pip would read the metadata of all these packages in each run. It needs only that of the product's libraries.
-needed=$(sed -n 's/==.*//p' /opt/checkout/penncloud/constraints.txt | paste -sd '|' | tr - .)
-printf '%s\n' /opt/dependencies/*.dist-info | grep -Eiv "/($needed|setuptools|wheel)-[0-9]" | xargs rm
 cp /opt/checkout/tests/documentation/_ensurepip.py /opt/dependencies/ensurepip.py
 echo 'import sys; sys.path.insert(0, "/opt/dependencies")' | tee /etc/python3.*/sitecustomize.py >/dev/null
 printf '[global]\nno-index = yes\nno-build-isolation = no\n' >/etc/pip.conf # "no" turns the isolation off
