@@ -64,21 +64,11 @@ def _collect_young_garbage():
         gc.freeze()
 
 
-_run = _synctest.SynchronousTestCase.run
-
-
-def _run_and_release(test, result):
+def _before_test(_modules):
     _keys_of_test.clear()
     _collect_young_garbage()
-    earlier = set(vars(test))
-    _run(test, result)
-    # The test itself may be too old for the collector. In a cycle, it would keep its servers and tables.
-    for name in vars(test).keys() - earlier:
-        delattr(test, name)
 
-
-_synctest.SynchronousTestCase.run = _run_and_release
 
 # Before each test, trial calls this to reset the warnings of all modules. That takes longer than most
 # tests, and Python does it anyway when trial changes the filters.
-_synctest._setWarningRegistryToNone = lambda _modules: None
+_synctest._setWarningRegistryToNone = _before_test
