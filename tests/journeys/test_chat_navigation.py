@@ -7,7 +7,7 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.browser import intercept
-from tests.journeys.chat_case import ChatCase, message, texts
+from tests.journeys.chat_case import ChatCase, field, message, texts
 
 
 def listed(page, name):
@@ -65,3 +65,16 @@ class ChatNavigationJourney(ChatCase):
         apps.get_by_role("link", name="Chat").click()
         expect(seen).to_be_in_viewport()
         self.assertAlmostEqual(seen.bounding_box()["y"], top, delta=1.5)
+
+    def test_back_leads_from_a_missing_channel_to_the_unsent_text(self):
+        visitor = self.new_user("nelson-moves")
+        self.api(visitor.name, "chat/channels", name="lost-a")
+        self.say(visitor.name, "lost-a", "See [that](/chat/c/gone)")
+        page = self.open_channel(visitor, "lost-a")
+        field(page).fill("unsent")
+        with visitor.ignoring("404"):
+            page.get_by_role("link", name="that", exact=True).click()
+            expect(page.get_by_role("heading", name="Channel not found")).to_be_visible()
+        page.go_back()
+        expect(texts(page)).to_have_text(["See that"])
+        expect(field(page)).to_have_value("unsent")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.journeys.chat_case import ChatCase, choose, field, message, post, press_on_last, stored
+from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
 
 
@@ -106,7 +107,9 @@ class ViewsJourney(ChatCase):
     def test_the_addresses_of_an_event_have_previews_for_readers_of_its_calendar(self):
         zora, zeno = self.with_channel("zora-plans"), self.new_user("zeno-reads")
         page = zora.page
-        CalendarCase.store(self, zora, "Tea", "DTSTART:20370304T100000", "DURATION:PT1H")
+        CalendarCase.add(
+            self, in_session_of(zora), "Tea", "DTSTART:20370304T100000", "DURATION:PT1H"
+        )
         self.api(zora.name, "calendars/default/shares/zeno-reads", "PUT", right="read")
         zora.context.grant_permissions(["clipboard-read", "clipboard-write"])
         page.goto(self.origin(zora) + WEEK)

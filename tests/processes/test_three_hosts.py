@@ -117,7 +117,7 @@ class ThreeHostsTests(SynchronousTestCase):
         wait_until(lambda: not self.find_problem(), describe, PATIENCE_S, look_s=1.0)
 
     def user(self, host: Host, name: str, port: int) -> User:
-        return User(f"http://{host.address}:{port}", name, timeout_s=PATIENCE_S)
+        return User(f"http://{host.address}:{port}", name)
 
     def send_mail(self, host: Host, subject: str) -> None:
         """Send mail to alice through the mail server of a host."""

@@ -304,6 +304,13 @@ class MailTests(MailCase):
         again = self.fields((await self.alice.get(f"{reply}/reply")).text)
         self.assertEqual(again["subject"], "Re: Plan")
 
+    async def test_a_reply_goes_to_its_edited_recipients(self) -> None:
+        await self.write(self.alice, to="bob", subject="Plan", text="line one")
+        path = await self.only(self.bob)
+        await self.write(self.bob, f"{path}/reply?recipients=edit", to="bob", text="a note")
+        self.assertIn("Re: Plan", (await self.bob.get("/mail")).text)
+        self.assertNotIn("Re: Plan", (await self.alice.get("/mail")).text)
+
     async def test_reply_to_all(self) -> None:
         """The reply goes to the sender and the other recipients, once each."""
         path = await self.deliver(
