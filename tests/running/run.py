@@ -49,6 +49,8 @@ class Run:
                 for phase in computing:
                     jobs += [background.submit(self._command, phase, x) for x in phase.commands]
                     jobs += [background.submit(self._work, phase) for _ in range(cores)]
+                for phase in waiting:
+                    jobs += [foreground.submit(self._command, phase, x) for x in phase.commands]
                 # The phases begin side by side. When one has ended, the others get its places.
                 jobs += [foreground.submit(self._work, phase) for phase in waiting * places]
                 for job in jobs:
