@@ -1,4 +1,4 @@
-"""What a storage server offers to the clients in its own process. `server.local` implements it.
+"""The interface of a storage server for the clients in its own process. `server.local` implements it.
 
 Clients know only this interface, so that they do not import the code of storage servers.
 """

@@ -146,7 +146,7 @@ class ScriptlessUser(User):
 
 
 def signed_up(url: str, name: str) -> ScriptlessUser:
-    """Return a new user, for a part of a test that nobody has to watch."""
+    """Return a new user, for a part of a test that needs no browser."""
     user = ScriptlessUser(url, name, timeout_s=PATIENCE_S)
     user.sign_up(PASSWORD)
     return user

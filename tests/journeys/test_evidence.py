@@ -1,4 +1,4 @@
-"""What a failed journey leaves behind."""
+"""A failed journey leaves its screenshots, traces and logs."""
 
 import io
 import os

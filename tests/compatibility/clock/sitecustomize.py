@@ -1,4 +1,4 @@
-"""Shifts the clock of each Python process that has this directory on its path. Forks can shift it anew."""
+"""Shifts the clock of each Python process that has this directory on its path. Forks can shift it again."""
 
 import os
 import time
