@@ -202,8 +202,12 @@ class MessageReader:
         self._environment = environment
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
-        self._indexes: Cache[tuple[str, bytes, bool], MessageIndex] = Cache(max_bytes)
-        self._envelopes: Cache[str, bytes] = Cache(MAX_ENVELOPES_BYTES)  # by `Entry.fields`
+        self._indexes: Cache[tuple[str, bytes, bool], MessageIndex] = Cache(
+            "imap_structures", max_bytes
+        )
+        self._envelopes: Cache[str, bytes] = Cache(
+            "imap_envelopes", MAX_ENVELOPES_BYTES
+        )  # by `Entry.fields`
         self._holding: WeakValueDictionary[str, DeferredSemaphore] = WeakValueDictionary()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import quote as percent_encode
 
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
+from penncloud.platform.cache import memoized
 from penncloud.platform.long_bytes import count_byte
 from penncloud.services.formats.addresses import NamedAddress, parse_address_groups
 from penncloud.services.formats.charsets import limits_guesses
@@ -280,7 +280,7 @@ def _addresses(headers: Headers, name: str) -> bytes:
     return _short_address_list(value) if len(value) <= _SHORT_FIELD_BYTES else _address_list(value)
 
 
-@lru_cache(2048)
+@memoized(2048)
 def _short_address_list(value: bytes) -> bytes:
     """The messages of a mailbox repeat their senders and recipients."""
     return _address_list(value)

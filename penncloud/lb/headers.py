@@ -9,13 +9,13 @@ the balancer sends in `PROXY_TOKEN_HEADER`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Final
 
 from attrs import frozen
 from twisted.web.http_headers import Headers
 
 from penncloud.platform.addresses import is_loopback, normal_host, parse_ip
+from penncloud.platform.cache import memoized
 from penncloud.platform.direct_http import Client
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http_head import Fields, Head
@@ -76,7 +76,7 @@ def forwarded_fields(fields: Fields) -> Fields:
     return forwarded
 
 
-@lru_cache(8)
+@memoized(8)
 def _removed_with(connection: bytes) -> frozenset[bytes]:
     return _hop_by_hop([connection]) | _REPLACED
 

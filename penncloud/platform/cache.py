@@ -1,12 +1,18 @@
-"""Caches with a bound in bytes, and the bound for all of them together."""
+"""The caches of a process. Each has a bound, and a name under which `usage_by_name` reports it.
+
+`Cache` keeps values within a number of bytes, and `memoized` keeps the small results of a pure function.
+"""
 
 from __future__ import annotations
 
 import os
-from collections import OrderedDict
-from collections.abc import Hashable
-from typing import Any, Final, Generic, TypeVar
-from weakref import WeakSet
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Hashable
+from functools import lru_cache
+from typing import Any, Final, Generic, TypeVar, cast
+from weakref import WeakSet, ref
+
+from msgspec import Struct
 
 # What an entry with a short key and a small value takes, with the bookkeeping.
 ENTRY_BYTES: Final = 400
@@ -18,6 +24,21 @@ _PARTS: Final = 256
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
+_F = TypeVar("_F", bound=Callable[..., Any])
+
+
+class Usage(Struct):
+    hits: int = 0
+    misses: int = 0
+    entries: int = 0
+    size_bytes: int | None = None  # unknown for a function
+
+
+# The counts of a name outlive its caches, so that they never go back.
+_lookups: Final[defaultdict[str, Usage]] = defaultdict(Usage)
+# A plain set, which can be copied while another thread adds to it.
+_caches: Final[set[ref[Cache[Any, Any]]]] = set()
+_functions: Final[list[Any]] = []
 
 
 class Budget:
@@ -59,13 +80,16 @@ class Cache(Generic[_K, _V]):
     outside the reactor's thread must have no `budget`.
     """
 
-    def __init__(self, max_bytes: int, budget: Budget | None = _OF_PROCESS) -> None:
+    def __init__(self, name: str, max_bytes: int, budget: Budget | None = _OF_PROCESS) -> None:
+        self.name = name
+        self.lookups = _lookups[name]
         self._budget = budget
         if budget is not None:
             budget.caches.add(self)
         self.size_bytes = 0
         self._max_bytes = max_bytes
         self._entries: OrderedDict[_K, tuple[_V, object, int]] = OrderedDict()
+        _caches.add(ref(self, _caches.discard))
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -73,6 +97,16 @@ class Cache(Generic[_K, _V]):
     def get(self, key: _K, version: object = None) -> _V | None:
         entry = self._entries.get(key)
         if entry is None or entry[1] != version:
+            self.lookups.misses += 1
+            return None
+        self.lookups.hits += 1
+        self._entries.move_to_end(key)
+        return entry[0]
+
+    def peek(self, key: _K) -> _V | None:
+        """Like `get`, for a caller that checks the value itself, and counts the outcome in `lookups`."""
+        entry = self._entries.get(key)
+        if entry is None:
             return None
         self._entries.move_to_end(key)
         return entry[0]
@@ -100,3 +134,30 @@ class Cache(Generic[_K, _V]):
     def clear(self) -> None:
         self._entries.clear()
         self.size_bytes = 0
+
+
+def memoized(max_entries: int) -> Callable[[_F], _F]:
+    """Like `functools.lru_cache`, for a function that lives as long as the process."""
+
+    def decorate(function: _F) -> _F:
+        cached = lru_cache(max_entries)(function)
+        _functions.append(cached)
+        return cast(_F, cached)
+
+    return decorate
+
+
+def usage_by_name() -> dict[str, Usage]:
+    """Return the figures of the caches that were used. A function has the name `MODULE.FUNCTION`."""
+    found = {name: Usage(x.hits, x.misses, size_bytes=0) for name, x in _lookups.copy().items()}
+    for reference in _caches.copy():
+        if (cache := reference()) is not None and (usage := found.get(cache.name)):
+            usage.entries += len(cache)
+            usage.size_bytes = (usage.size_bytes or 0) + cache.size_bytes
+    for function in _functions:
+        name = f"{function.__module__.rpartition('.')[2]}.{function.__name__}"
+        usage, info = found.setdefault(name, Usage()), function.cache_info()
+        usage.hits += info.hits
+        usage.misses += info.misses
+        usage.entries += info.currsize
+    return {name: x for name, x in found.items() if x.hits or x.misses or x.entries}

@@ -21,10 +21,12 @@ from prometheus_client import (
     ProcessCollector,
 )
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
-from prometheus_client.metrics_core import Metric
+from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
 from twisted.web.resource import Resource
 from twisted.web.server import Request, Site
 
+from penncloud.platform.cache import usage_by_name
 from penncloud.platform.libraries import outdated_libraries
 from penncloud.platform.releases import own_release
 
@@ -52,7 +54,24 @@ def process_registry(now: Callable[[], float]) -> CollectorRegistry:
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
     GCCollector(registry=registry)
+    registry.register(_CacheMetrics())
     return registry
+
+
+class _CacheMetrics(Collector):
+    def collect(self) -> Iterable[Metric]:
+        labels = ["cache"]
+        hits = CounterMetricFamily("penncloud_cache_hits", "Values found.", labels=labels)
+        misses = CounterMetricFamily("penncloud_cache_misses", "Values not found.", labels=labels)
+        entries = GaugeMetricFamily("penncloud_cache_entries", "Values kept.", labels=labels)
+        size = GaugeMetricFamily("penncloud_cache_bytes", "Estimated memory.", labels=labels)
+        for name, usage in usage_by_name().items():
+            hits.add_metric([name], usage.hits)
+            misses.add_metric([name], usage.misses)
+            entries.add_metric([name], usage.entries)
+            if usage.size_bytes is not None:
+                size.add_metric([name], usage.size_bytes)
+        return hits, misses, entries, size
 
 
 class Sample(msgspec.Struct, array_like=True, frozen=True):

@@ -18,7 +18,9 @@ class RejectionLog:
     def __init__(self, reactor: Any, log: Logger) -> None:
         self._reactor = reactor
         self._log = log
-        self._logged_s: Cache[str, float] = Cache(_MAX_PEERS * ENTRY_BYTES)  # by peer
+        self._logged_s: Cache[str, float] = Cache(
+            "logged_rejections", _MAX_PEERS * ENTRY_BYTES
+        )  # by peer
         self._skipped = 0
 
     def warn(self, peer: str, reason: str) -> None:

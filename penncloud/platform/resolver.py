@@ -53,7 +53,9 @@ class Resolver(ResolverBase):
         super().__init__()
         self._reactor = reactor
         self._find_servers = find_servers
-        self._cache: Cache[_Question, tuple[float, Answer]] = Cache(cache_bytes)  # with the expiry
+        self._cache: Cache[_Question, tuple[float, Answer]] = Cache(
+            "dns_answers", cache_bytes
+        )  # with the expiry
         self._max_lookups = max_active + max_waiting
         self._turns = DeferredSemaphore(max_active)
         self._waiting: dict[_Question, list[Deferred[Answer]]] = {}

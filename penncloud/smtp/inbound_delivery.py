@@ -7,7 +7,6 @@ import re
 from codecs import BOM_UTF8
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from email.utils import formatdate
-from functools import lru_cache
 from typing import Any, Final
 
 from attrs import evolve, frozen
@@ -16,6 +15,7 @@ from twisted.logger import Logger
 
 from penncloud.platform import tracing
 from penncloud.platform.addresses import is_public
+from penncloud.platform.cache import memoized
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -69,7 +69,7 @@ _QUOTED_PAIR = re.compile(rb"\\(.)", re.S)
 # A quoted string or a token (RFC 2045, 5.1).
 _SERVER = re.compile(rb'\s*(?:"((?:[^"\\]|\\.)+)"|([^\s()<>@,;:\\"/\[\]?=]+))', re.S)
 
-_format_date: Final = lru_cache(1)(formatdate)
+_format_date: Final = memoized(1)(formatdate)
 
 # A logger in the class would be created anew for each message.
 _log = Logger(f"{__name__}.IncomingMessage")

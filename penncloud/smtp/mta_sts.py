@@ -49,7 +49,9 @@ class PolicyFinder:
         self._table = table
         self._dns = dns
         # The time of the next attempt by domain and id.
-        self._failures: Cache[tuple[str, str], float] = Cache(_MAX_FAILURES_BYTES)
+        self._failures: Cache[tuple[str, str], float] = Cache(
+            "mta_sts_failures", _MAX_FAILURES_BYTES
+        )
 
     async def find(self, domain: str, http: OutsideHttp) -> Policy | None:
         """Return the policy that applies to a domain in ASCII. Raises Unavailable."""

@@ -39,7 +39,11 @@ class _HomePage(Pages):
         super().__init__(context)
         self._events = EventLists(context)
         self._parts: RowCache[Hashable, Any] = RowCache(
-            context.table, _KEPT_BYTES, context.environment.now, lambda part: getsizeof(str(part))
+            "home_pages",
+            context.table,
+            _KEPT_BYTES,
+            context.environment.now,
+            lambda part: getsizeof(str(part)),
         )
 
     async def show(self, request: WebRequest) -> bytes:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date, datetime
-from functools import lru_cache
 from typing import Any
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n.catalogues import ENGLISH, PSEUDO
 from penncloud.platform.i18n.locales import find_region, reader_locale
 
@@ -16,7 +16,7 @@ def number_text(number: float, decimals: int = 0) -> str:
     return _number_text(number, decimals, reader_locale.get().region)
 
 
-@lru_cache(4096)
+@memoized(4096)
 def _number_text(number: float, decimals: int, region: str) -> str:
     plain, data = f"{number:.{decimals}f}", find_region(region)
     if data is None:
@@ -36,7 +36,7 @@ def date_text(moment: date | datetime, skeleton: str) -> str | None:
     return _pattern(skeleton, region).apply(moment, find_region(region)) if region else None
 
 
-@lru_cache(1000)
+@memoized(1000)
 def _pattern(skeleton: str, region: str) -> Any:
     from babel.dates import match_skeleton, parse_pattern
 

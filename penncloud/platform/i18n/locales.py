@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n.catalogues import ENGLISH, PSEUDO, languages
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def choose_locale(accepted: str, language: str = "", region: str = "") -> Locale
     return _choose(accepted[:_MAX_HEADER_CHARS], language, region)
 
 
-@lru_cache(1000)
+@memoized(1000)
 def _choose(accepted: str, language: str, region: str) -> Locale:
     tags = _accepted_tags(accepted)
     if language in languages():
@@ -84,7 +84,7 @@ def find_language(tag: str) -> str | None:
     return max(same, key=lambda x: len(set(x.lower().split("-")) & set(wanted)), default=None)
 
 
-@lru_cache(1000)
+@memoized(1000)
 def find_region(tag: str) -> babel.Locale | None:
     """Return the formats of the CLDR for a tag, or for its longest known beginning."""
     if not _RANGE.fullmatch(tag.lower()):

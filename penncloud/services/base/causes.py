@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from functools import cache, lru_cache
+from functools import cache
 from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Listed, Wording, reader_locale, wording_of
 from penncloud.platform.i18n.catalogues import VALUE, catalogue_of
 from penncloud.platform.i18n.messages import Value
@@ -47,7 +48,7 @@ def _with_causes(value: Value, language: str, depth: int = 0) -> Value:
     return value
 
 
-@lru_cache(500)
+@memoized(500)
 def _recognized(text: str, language: str, depth: int) -> Value:
     if " " not in text:
         return text

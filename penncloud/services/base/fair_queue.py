@@ -42,7 +42,7 @@ class FairQueue:
         # Waiting jobs by client and account. The accounts are in the order in which they take turns.
         self._waiting: dict[str, OrderedDict[str, deque[Deferred[None]]]] = {}
         # Number of the last job of each client.
-        self._served: Cache[str, int] = Cache(_MAX_SERVED * ENTRY_BYTES)
+        self._served: Cache[str, int] = Cache("served_clients", _MAX_SERVED * ENTRY_BYTES)
         self._jobs = 0
         self._counts: Counter[str] = Counter()  # of waiting jobs, by client
         self._is_starting = False

@@ -95,7 +95,9 @@ class Migrations:
         self._declarations = declarations
         # Both stay true while this process runs, because a restore stops the servers.
         self._complete = 0
-        self._converted: Cache[tuple[int, str], bool] = Cache(_MAX_REMEMBERED * ENTRY_BYTES)
+        self._converted: Cache[tuple[int, str], bool] = Cache(
+            "converted_rows", _MAX_REMEMBERED * ENTRY_BYTES
+        )
 
     @cached_property
     def conversions(self) -> Mapping[Migration, Conversion]:

@@ -232,7 +232,11 @@ class Notifications:
         self._jobs = jobs
         self._sources = sources
         self._answers: RowCache[tuple[str, str, bytes], Current] = RowCache(
-            table, _KEPT_BYTES, environment.now, lambda each: 4 * len(msgspec.json.encode(each))
+            "notification_states",
+            table,
+            _KEPT_BYTES,
+            environment.now,
+            lambda each: 4 * len(msgspec.json.encode(each)),
         )
 
     @cached_property

@@ -112,7 +112,7 @@ class Calendars:
         )
         # By the user, and by the key of one shared calendar or "" for all calendars.
         self._seen: RowCache[tuple[str, str], Sequence[CalendarView[BusyTimes]]] = RowCache(
-            common.table, _KEPT_BYTES, common.environment.now, _size_of
+            "visible_calendars", common.table, _KEPT_BYTES, common.environment.now, _size_of
         )
 
     async def of(self, user: str) -> list[CalendarView[BusyTimes]]:

@@ -136,7 +136,7 @@ class EventAudiences(AudienceSource):
         self._calendars = calendars
         self._rights = rights
         self._kept: RowCache[str, _People] = RowCache(
-            common.table, _KEPT_BYTES, common.environment.now
+            "event_note_people", common.table, _KEPT_BYTES, common.environment.now
         )
 
     async def includes(self, key: str, user: str) -> bool:

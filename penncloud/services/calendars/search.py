@@ -62,7 +62,7 @@ class EventSearch:
     def __init__(self, common: Common, calendars: Calendars) -> None:
         self._common = common
         self._calendars = calendars
-        self._kept: Cache[Hashable, _Candidates] = Cache(_KEPT_BYTES)
+        self._kept: Cache[Hashable, _Candidates] = Cache("event_search", _KEPT_BYTES)
 
     async def find(self, user: str, query: SearchQuery, *, limit: int, after: str) -> Found:
         if after and not (after.isdecimal() and len(after) < 9):

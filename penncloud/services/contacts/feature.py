@@ -68,7 +68,7 @@ class ContactsFeature(Feature):
         self._groups = common.groups
         self._birthdays = common.offered(BirthdayCalendar)
         self._found: RowCache[tuple[str, str], Listing] = RowCache(
-            common.table, _KEPT_BYTES, common.environment.now
+            "contact_search", common.table, _KEPT_BYTES, common.environment.now
         )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:

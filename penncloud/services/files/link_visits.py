@@ -23,7 +23,7 @@ class LinkPasswords:
         self._throttle = throttle
         self._passwords = passwords
         self._key = key
-        self._correct: Cache[bytes, bool] = Cache(_MAX_REMEMBERED * ENTRY_BYTES)
+        self._correct: Cache[bytes, bool] = Cache("link_passwords", _MAX_REMEMBERED * ENTRY_BYTES)
 
     async def verify(self, link: Link, password: str, address: str) -> bool:
         """Return whether a visitor has sent the password of a link. Raises TooManyAttempts."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 import codecs
 import re
 from encodings.aliases import aliases
-from functools import lru_cache
 from typing import Final
 
 import webencodings
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.typed_text import BYTE_ORDER_MARKS
 from penncloud.services.formats.charsets import browser_charset, decode_unlabelled
 
@@ -84,7 +84,7 @@ def codec_of(label: str) -> str:
     return _codec_of(label[:100])
 
 
-@lru_cache(256)
+@memoized(256)
 def _codec_of(label: str) -> str:
     # "3D" remains of "=3D" where a header was encoded as quoted-printable.
     match = re.match(r"""[\s"']*+(?:3d"?)?+([\w.:-]*+)""", label.lower(), re.ASCII)

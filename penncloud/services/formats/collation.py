@@ -8,12 +8,13 @@ reader's locale in its key.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache, lru_cache, partial
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, Final
 
 import regex
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import reader_locale
 from penncloud.services.formats.natural_order import natural_key
 
@@ -55,7 +56,7 @@ def _key(tag: str, name: str) -> bytes:
     return prefix + key + name.encode(errors="replace")
 
 
-@lru_cache(100)
+@memoized(100)
 def _collator(tag: str) -> Any:
     icu = load_icu()
     # Numbers by their values, capitals first, and composed letters like decomposed ones (UTS 35, part 5).

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Container, Iterator
-from functools import lru_cache
 from itertools import islice
 from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.csv_tables import Row, read_rows, unguarded
 from penncloud.services.formats.import_notes import ImportNotes
@@ -195,6 +195,6 @@ def find_table(text: str, rate: Callable[[list[str]], int]) -> HeadedTable | Non
     return None if header is None else HeadedTable(text, header)
 
 
-@lru_cache(maxsize=MAX_COLUMNS)  # Readers ask for the name of a column at each of its cells.
+@memoized(MAX_COLUMNS)  # Readers ask for the name of a column at each of its cells.
 def _quoted(heading: str) -> str:
     return tr("“{title}”", title=heading)

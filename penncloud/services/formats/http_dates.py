@@ -8,10 +8,11 @@ from __future__ import annotations
 import math
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from functools import lru_cache
 from typing import Final
 
 from twisted.web.http import datetimeToString
+
+from penncloud.platform.cache import memoized
 
 _DAY_S: Final = 86_400
 _SECONDS: Final = [f"{each:02}" for each in range(60)]
@@ -29,13 +30,13 @@ def rfc_3339_date(unix_s: int) -> str:
     return f"{_iso_day(day)}T{_MINUTES[second // 60]}{_SECONDS[second % 60]}Z"
 
 
-@lru_cache(4096)
+@memoized(4096)
 def _http_day(day: int) -> str:
     date: bytes = datetimeToString(day * _DAY_S)
     return date.decode("ascii").removesuffix("00:00:00 GMT")
 
 
-@lru_cache(4096)
+@memoized(4096)
 def _iso_day(day: int) -> str:
     return datetime.fromtimestamp(day * _DAY_S, UTC).date().isoformat()
 

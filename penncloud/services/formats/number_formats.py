@@ -11,7 +11,6 @@ import re
 from datetime import datetime, timedelta
 from decimal import ROUND_HALF_UP, Context, Decimal
 from fractions import Fraction
-from functools import lru_cache
 from locale import windows_locale
 from typing import Final
 
@@ -20,6 +19,7 @@ from attrs import frozen
 from babel.dates import tokenize_pattern
 from babel.numbers import get_decimal_symbol, get_group_symbol
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n.locales import find_region
 
 LONG_DATE: Final = "[$-F800]"
@@ -92,7 +92,7 @@ def built_in_code(number: int, region: str = "") -> str:
     return code.format(date=date)
 
 
-@lru_cache(100)
+@memoized(100)
 def short_date_code(region: str) -> str:
     """Return the code of a region's date in digits, with the whole year."""
     return _from_cldr(_data(region).date_formats["short"].pattern) if region else "yyyy-mm-dd"
@@ -140,7 +140,7 @@ def _data(region: str) -> babel.Locale:
     return find_region(region or "en") or babel.Locale("en")
 
 
-@lru_cache(100)
+@memoized(100)
 def _separators(region: str) -> tuple[str, str]:
     return get_decimal_symbol(_data(region)), get_group_symbol(_data(region))
 
@@ -159,7 +159,7 @@ def _from_cldr(pattern: str) -> str:
     return code
 
 
-@lru_cache(1000)
+@memoized(1000)
 def _parse(code: str, region: str) -> tuple[_Section, ...]:
     if re.search(r"\[\$-(f800|x-sysdate)\]", code, re.IGNORECASE):
         code = _from_cldr(_data(region).date_formats["full"].pattern)

@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 import unicodedata
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import cache, lru_cache
+from functools import cache
 from importlib import resources
 from itertools import product
 from typing import Final
 from zoneinfo import ZoneInfo
+
+from penncloud.platform.cache import memoized
 
 _FIXED: Final = re.compile(r"(?:UTC|GMT) ?([+-])(0?[0-9]|1[0-4])(?::?([0-5][0-9]))?", re.IGNORECASE)
 _MAX_NAME_CHARACTERS: Final = 200
@@ -58,7 +60,7 @@ def _iana_names() -> dict[str, str]:
     return {name.lower(): name for name in names}
 
 
-@lru_cache(maxsize=256)
+@memoized(256)
 def _named_zone(name: str) -> tzinfo | None:
     if name in ("utc", "z", "etc/utc"):
         return UTC
@@ -74,7 +76,7 @@ def guess_zone(name: str) -> tzinfo | None:
     return _guessed_zone(name[:_MAX_NAME_CHARACTERS].strip())
 
 
-@lru_cache(maxsize=256)
+@memoized(256)
 def _guessed_zone(name: str) -> tzinfo | None:
     if match := _FIXED.fullmatch(name):
         return timezone(_offset(match), name)

@@ -59,11 +59,14 @@ class ServerReport(msgspec.Struct, frozen=True):
 
 
 def parse_metrics(text: str) -> dict[str, float]:
-    """Parse Prometheus's text format. Return values by name, including labels."""
+    """Parse Prometheus's text format. Return values by name, including labels.
+
+    The many metrics of caches are left out, because no check reads them.
+    """
     samples = {}
     for line in text.splitlines():
         name, space, value = line.rpartition(" ")
-        if space and not line.startswith("#"):
+        if space and not line.startswith(("#", "penncloud_cache_")):
             try:
                 samples[name] = float(value)
             except ValueError:

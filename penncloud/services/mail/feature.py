@@ -104,7 +104,7 @@ class MailFeature(Feature):
         super().__init__(table)
         self._common = common
         self._environment = environment
-        self._pages = KeptPages(MAX_KEPT_BYTES)
+        self._pages = KeptPages("conversation_pages", MAX_KEPT_BYTES)
         self.aliases = Aliases(table)
         self.bodies = Bodies(table, environment)
         self.addresses = LocalAddresses(common, self.aliases)

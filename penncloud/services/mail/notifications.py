@@ -50,7 +50,7 @@ class MailNotifications(Source):
     _shared: SharedMailboxes
     # By owner and message, with the sender as the message names it.
     _kept: Cache[tuple[str, MailboxMessage], Notification] = field(
-        factory=lambda: Cache(_KEPT_BYTES), init=False, eq=False
+        factory=lambda: Cache("mail_notifications", _KEPT_BYTES), init=False, eq=False
     )
 
     async def current(

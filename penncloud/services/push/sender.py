@@ -75,7 +75,9 @@ class Sender(PushSender):
         self.key = SharedKey(
             common.environment, SIGNING_KEY.open(common.table), _KEY, new_signing_key
         )
-        self._tokens: Cache[tuple[bytes, str], str] = Cache(_TOKENS_BYTES)  # by key and origin
+        self._tokens: Cache[tuple[bytes, str], str] = Cache(
+            "push_tokens", _TOKENS_BYTES
+        )  # by key and origin
 
     async def public_key(self) -> str:
         """Return the key with which browsers subscribe."""

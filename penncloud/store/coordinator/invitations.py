@@ -7,11 +7,11 @@ number are one change.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache
 from typing import Final
 
 import msgspec
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.tls import PeerName
 from penncloud.platform.tls.removed_machines import Removals, machine_number
 from penncloud.rpc.errors import CallFailed
@@ -173,7 +173,7 @@ def tell_of_removal(caller: PeerName) -> None:
     )
 
 
-@lru_cache(1)
+@memoized(1)
 def _barred(value: bytes) -> tuple[int, ...]:
     return tuple(Invitations.decode(value).barred)
 

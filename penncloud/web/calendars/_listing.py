@@ -210,7 +210,7 @@ class EventLists:
 
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._kept: Cache[Hashable, Sequence[Listed]] = Cache(_KEPT_BYTES)
+        self._kept: Cache[Hashable, Sequence[Listed]] = Cache("event_lists", _KEPT_BYTES)
 
     async def between(
         self, views: Sequence[CalendarView[BusyTimes]], first: date, stop: date, zone: tzinfo

@@ -9,13 +9,13 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from functools import lru_cache
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Listed, message_of, tr, trn
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, alarms_of
 from penncloud.services.calendars.ical.links import (
@@ -255,7 +255,7 @@ def chosen_minutes(form: Form) -> list[int]:
     return [_minutes(each) for each in form.all("reminder") if each]
 
 
-@lru_cache(100)
+@memoized(100)
 def reminder_text(minutes: int) -> str:
     """Return a text such as "2 hours before"."""
     if not minutes:

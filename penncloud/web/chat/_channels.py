@@ -72,7 +72,7 @@ class _ChannelPages(ChatPages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._shown: RowCache[Hashable, dict[str, Any]] = RowCache(
-            context.table, _CACHED_BYTES, context.environment.now, size_of_values
+            "channel_pages", context.table, _CACHED_BYTES, context.environment.now, size_of_values
         )
 
     async def show(self, request: WebRequest, name: str = GENERAL_ID) -> bytes:

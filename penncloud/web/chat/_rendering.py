@@ -38,7 +38,7 @@ class WatchedPeople:
 
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._known: Cache[str, Person] = Cache(_PEOPLE_BYTES)
+        self._known: Cache[str, Person] = Cache("chat_people", _PEOPLE_BYTES)
         self._users = 0
         self._watch: Subscription | None = None
         self._version: object = None  # None while the directory is not watched

@@ -34,7 +34,7 @@ class ListPages(Pages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._pages: RowCache[tuple[str, ...], _Page] = RowCache(
-            context.table, _KEPT_BYTES, context.environment.now
+            "contact_pages", context.table, _KEPT_BYTES, context.environment.now
         )
 
     async def show(self, request: WebRequest) -> bytes:

@@ -16,7 +16,7 @@ class Fragments:
     """Templates have it as `cached`: `{{ cached(rows.message, entry, can_edit) }}`."""
 
     def __init__(self, max_bytes: int = MAX_FRAGMENT_BYTES) -> None:
-        self._rendered: Cache[Hashable, str] = Cache(max_bytes)
+        self._rendered: Cache[Hashable, str] = Cache("page_fragments", max_bytes)
 
     def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
         """Return `render(*arguments)`, which may depend only on them and the reader's zone and locale.

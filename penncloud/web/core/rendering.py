@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, MutableMapping
 from datetime import UTC, date, datetime, tzinfo
-from functools import cache, lru_cache
+from functools import cache
 from importlib.resources import files
 from typing import Any, cast
 
@@ -15,6 +15,7 @@ from jinja2 import FunctionLoader, StrictUndefined
 from jinja2.runtime import Context
 from markupsafe import Markup
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Locale, Size, reader_locale, speaking, translate
 from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.formats import date_text, number_text
@@ -121,7 +122,7 @@ def time_text(unix_s: float) -> str:
     )
 
 
-@lru_cache(4096)
+@memoized(4096)
 def _regional_time(unix_s: float, zone: tzinfo, locale: Locale) -> str:
     with speaking(locale):
         return translate(local_message(unix_s, zone))

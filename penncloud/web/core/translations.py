@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
 from typing import Any, Final
 
 from jinja2.ext import Extension
 from jinja2.lexer import Token, TokenStream
 from markupsafe import Markup, escape
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Number, reader_locale
 from penncloud.platform.i18n.catalogues import catalogue_of
 
@@ -54,7 +54,7 @@ def _html(text: str, values: dict[str, Any]) -> Markup:
     return Markup("".join(pieces))
 
 
-@lru_cache(10_000)
+@memoized(10_000)
 def _pieces(text: str) -> Sequence[str]:
     """Return escaped text and placeholders in turn."""
     return [x if at % 2 else x.translate(_ESCAPES) for at, x in enumerate(_PLACEHOLDER.split(text))]

@@ -24,7 +24,7 @@ class MatchingMap(Map):
         super().__init__()
         # Each sync client polls its own path. And a request with a body is matched twice: for its limits,
         # and by Klein.
-        self._matches: Cache[tuple[str, str, str, bool], Any] = Cache(_MATCHES_BYTES)
+        self._matches: Cache[tuple[str, str, str, bool], Any] = Cache("routes", _MATCHES_BYTES)
         self._find = self._matcher.match
         self._matcher.match = self._match  # type: ignore[method-assign]
 

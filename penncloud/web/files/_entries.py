@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from functools import lru_cache, wraps
+from functools import wraps
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.blobs import UploadExpired
@@ -193,7 +194,7 @@ async def describe_found(home: Home, found: Sequence[tuple[Folder, Entry]]) -> l
     ]
 
 
-@lru_cache(16)
+@memoized(16)
 def _addresses_in(folder_id: str, names: tuple[str, ...]) -> tuple[str, str]:
     """Return how the addresses of a folder's entries begin, and those of their details."""
     return url_of((*names, "")), "/file/details?" + urlencode({"folder": folder_id, "name": ""})

@@ -94,10 +94,14 @@ class FolderPages(FilePages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._pages: RowCache[Hashable, _Page | Entry] = RowCache(
-            self._cloud.table, MAX_RENDERED_BYTES, context.environment.now, _size_bytes
+            "folder_pages",
+            self._cloud.table,
+            MAX_RENDERED_BYTES,
+            context.environment.now,
+            _size_bytes,
         )
         # Not among the fragments of templates, because an `Entry` has no hash. It is the version here.
-        self._rows: Cache[Hashable, str] = Cache(MAX_RENDERED_BYTES)
+        self._rows: Cache[Hashable, str] = Cache("folder_rows", MAX_RENDERED_BYTES)
         self._addresses = Addresses(context)
 
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:

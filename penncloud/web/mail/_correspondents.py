@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from functools import lru_cache
 from typing import Final
 
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.cache import memoized
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress, parse_address_list
 from penncloud.services.identity.profiles import Person, Persons
@@ -88,7 +88,7 @@ def _colleagues(message: MailboxMessage, domain: str) -> list[str]:
     return names
 
 
-@lru_cache(_CACHED_FIELDS)
+@memoized(_CACHED_FIELDS)
 def _sender(text: str) -> NamedAddress:
     """Return the parts of "Name <address>"."""
     name, _, address = text.rpartition(" <")
@@ -97,6 +97,6 @@ def _sender(text: str) -> NamedAddress:
     return NamedAddress(name, address.strip("<>"))
 
 
-@lru_cache(_CACHED_FIELDS)
+@memoized(_CACHED_FIELDS)
 def _recipients(text: str) -> Sequence[NamedAddress]:
     return parse_address_list(text, _MAX_RECIPIENTS)

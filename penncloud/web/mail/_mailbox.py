@@ -115,7 +115,11 @@ class MailboxPages(MessagePages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._lists: RowCache[Hashable, dict[str, Any]] = RowCache(
-            self._cloud.table, _KEPT_LISTS_BYTES, self._cloud.environment.now, _list_bytes
+            "mailbox_pages",
+            self._cloud.table,
+            _KEPT_LISTS_BYTES,
+            self._cloud.environment.now,
+            _list_bytes,
         )
 
     async def folder(self, request: WebRequest, folder_id: str = INBOX) -> bytes:

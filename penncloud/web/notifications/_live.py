@@ -66,7 +66,9 @@ class NewsTopic:
     """
 
     _cloud: Cloud
-    _rows: Cache[str, tuple[bytes, ...]] = field(factory=lambda: Cache(_ROWS_BYTES))  # by user
+    _rows: Cache[str, tuple[bytes, ...]] = field(
+        factory=lambda: Cache("notification_rows", _ROWS_BYTES)
+    )  # by user
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
         rows = self._rows.get(session.name) or (NOTIFICATIONS.row(session.name),)

@@ -50,7 +50,7 @@ class _OnlineTopic:
 
     def __init__(self, presence: Presence) -> None:
         self._presence = presence
-        self._sets: Cache[str, frozenset[str]] = Cache(_KEPT_BYTES)  # by their cursors
+        self._sets: Cache[str, frozenset[str]] = Cache("presence", _KEPT_BYTES)  # by their cursors
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
         return None if parameter else self

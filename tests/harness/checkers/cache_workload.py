@@ -19,7 +19,7 @@ class CachedRegisters(Registers):
 
     async def _read(self, user, key, deadline_s):
         table = user.access.table
-        cache = self._caches.setdefault(table, RowCache(table, 2**20, user.now_s))
+        cache = self._caches.setdefault(table, RowCache("test", table, 2**20, user.now_s))
         keys = (key, *self._keys[:2])
         values = await cache.get(key, partial(_read_all, table, keys, deadline_s))
         return values[0]

@@ -29,7 +29,7 @@ class RestoreTests(SynchronousTestCase):
         cluster.start(0.0)
         world.run(5)
         row = Row(clients[0].table, b"register/1")
-        cache = RowCache(row.table, 2**20, clients[0].environment.now)
+        cache = RowCache("test", row.table, 2**20, clients[0].environment.now)
         read = partial(cache.get, "key", partial(row.read, VALUE))
         version = run(row.put(VALUE, b"allowed"))
         run(read())

@@ -6,6 +6,7 @@ from functools import partial
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.cache import usage_by_name
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import TEXT, RowCache, RowKind, valid_until
 from penncloud.store.client.reads import ReadMethods
@@ -24,7 +25,7 @@ class RowCacheTests(SynchronousTestCase):
 
     def use(self, table):
         self.table = table
-        self.cache = RowCache(table, 100_000, lambda: self.now)
+        self.cache = RowCache("test", table, 100_000, lambda: self.now)
         self.first, self.second = ROWS.open(table, "1"), ROWS.open(table, "2")
 
     def write(self, row, word):
@@ -51,6 +52,15 @@ class RowCacheTests(SynchronousTestCase):
         result = self.get(self.read_both)
         self.assertEqual(result, (None, "new"))
         self.assertIs(self.get(self.read_both), result)
+
+    def test_an_outdated_result_counts_as_a_miss(self):
+        name = self.mktemp()
+        self.cache = RowCache(name, self.table, 100_000, lambda: self.now)
+        self.warm(self.read_both)
+        self.write(self.second, "new")
+        self.get(self.read_both)
+        usage = usage_by_name()[name]
+        self.assertEqual((usage.hits, usage.misses), (1, 3))
 
     def test_each_kind_of_read_counts(self):
         row = self.first

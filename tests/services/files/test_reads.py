@@ -99,7 +99,7 @@ class ManyOwnersEtagTests(RootEtagTests):
 
 class ReadAheadTests(FilesCase):
     def test_cache_keeps_nothing_that_was_read_before_its_stamps(self):
-        cache = RowCache(self.world.table, 10_000, self.world.environment.now)
+        cache = RowCache("test", self.world.table, 10_000, self.world.environment.now)
         ahead = self.world.files.for_request().home("ann")
         self.run_now(cache.get("f", lambda: self.home.find(ROOT, "f")))
         self.run_now(ahead.read_ahead(["f"], UPLOAD))

@@ -84,7 +84,7 @@ class BucketFiles:
         self._endpoint = address.endpoint
         self._has_versions = self._expires_objects = False
         self._blocks: Cache[tuple[str, int], bytes] = Cache(
-            _CACHED_BLOCKS * (ENTRY_BYTES + _BLOCK_BYTES), budget=None
+            "backup_blocks", _CACHED_BLOCKS * (ENTRY_BYTES + _BLOCK_BYTES), budget=None
         )
         self._kept = _KeptBlocks()
         self._lock = f"{LOCK}/{os.urandom(8).hex()}"

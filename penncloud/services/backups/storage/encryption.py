@@ -57,7 +57,7 @@ class EncryptedFiles:
         self._files = files
         self._key = key
         self._segments: Cache[tuple[str, int], bytes] = Cache(
-            _CACHED_SEGMENTS * (ENTRY_BYTES + SEGMENT_BYTES), budget=None
+            "backup_segments", _CACHED_SEGMENTS * (ENTRY_BYTES + SEGMENT_BYTES), budget=None
         )
 
     def has_other_files(self) -> bool:

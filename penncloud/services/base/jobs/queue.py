@@ -173,7 +173,9 @@ class Jobs:
         self._now = environment.now
         self._declarations = declarations
         # The time of a stored request by kind and key.
-        self._requested: Cache[tuple[str, str], float] = Cache(_MAX_REMEMBERED * ENTRY_BYTES)
+        self._requested: Cache[tuple[str, str], float] = Cache(
+            "requested_jobs", _MAX_REMEMBERED * ENTRY_BYTES
+        )
 
     @cached_property
     def _declared(self) -> Mapping[JobKind, Handler | None]:

@@ -81,6 +81,7 @@ class RowCache(Generic[_K, _V]):
 
     def __init__(
         self,
+        name: str,
         table: Table,
         max_bytes: int,
         now: Callable[[], float],
@@ -89,7 +90,9 @@ class RowCache(Generic[_K, _V]):
         self._table = table
         self._now = now
         self._size_of = size_of
-        self._known: Cache[_K, tuple[tuple[bytes, ...], _Result[_V] | None]] = Cache(max_bytes)
+        self._known: Cache[_K, tuple[tuple[bytes, ...], _Result[_V] | None]] = Cache(
+            name, max_bytes
+        )
 
     @property
     def size_bytes(self) -> int:
@@ -101,7 +104,7 @@ class RowCache(Generic[_K, _V]):
         The result must follow from the key and from what `compute` reads through `Row` or another
         `RowCache`. For anything else, such as the clock, it calls `valid_until`. Errors are not kept.
         """
-        rows, kept = self._known.get(key) or ((), None)
+        rows, kept = self._known.peek(key) or ((), None)
         stamps = await self._stamps(rows, (key,))
         if kept is not None and self._reuse(kept, rows, stamps):
             return kept.value
@@ -109,7 +112,7 @@ class RowCache(Generic[_K, _V]):
 
     async def get_many(self, computes: Mapping[_K, Callable[[], Awaitable[_V]]]) -> list[_V]:
         """Like `get` for independent results, such as the parts of a page. They share the round trip."""
-        known = {key: self._known.get(key) or ((), None) for key in computes}
+        known = {key: self._known.peek(key) or ((), None) for key in computes}
         asked = tuple({row: None for rows, _ in known.values() for row in rows})
         stamps = dict(zip(asked, await self._stamps(asked, known), strict=True))
         values = {
@@ -137,11 +140,13 @@ class RowCache(Generic[_K, _V]):
             return False
         if (outer := current_reading()) is not None:
             outer.add(rows, kept.size_bytes, kept.until)
+        self._known.lookups.hits += 1
         return True
 
     async def _compute(
         self, key: _K, compute: Callable[[], Awaitable[_V]], before: dict[bytes, int]
     ) -> _V:
+        self._known.lookups.misses += 1
         outer, reading = current_reading(), Reading()
         _reading.set(reading)
         try:

@@ -6,9 +6,10 @@ import calendar
 import re
 from contextlib import suppress
 from datetime import date, datetime, timedelta, tzinfo
-from functools import lru_cache, reduce
+from functools import reduce
 from typing import Final
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import NEUTRAL, Listed, Locale, tr
 from penncloud.platform.i18n.catalogues import ENGLISH
@@ -151,7 +152,7 @@ def _local_month(text: str, locale: Locale) -> int:
     return found.pop() if found else _month(text)
 
 
-@lru_cache(100)
+@memoized(100)
 def _month_names(locale: Locale) -> frozenset[tuple[str, int]]:
     return frozenset(
         (fold(name).rstrip(".月"), number)

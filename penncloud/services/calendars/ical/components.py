@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 from attrs import define, field
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Number, tr
 from penncloud.platform.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject
@@ -65,7 +65,7 @@ class Property(NamedTuple):
         return self._replace(parameters="".join(kept + added))
 
 
-@lru_cache(maxsize=8)  # Callers ask one line for several parameters in a row.
+@memoized(8)  # Callers ask one line for several parameters in a row.
 def _by_name(parameters: str) -> dict[str, str]:
     """Return the first value of each parameter, as it is written."""
     return {name.upper(): value for name, value in reversed(_PARAMETER.findall(parameters))}

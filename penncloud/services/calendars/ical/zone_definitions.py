@@ -5,9 +5,9 @@ from __future__ import annotations
 from calendar import monthrange
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
-from functools import lru_cache
 from typing import Final, NamedTuple
 
+from penncloud.platform.cache import memoized
 from penncloud.services.calendars.ical.components import Component, Property, text_property
 from penncloud.services.calendars.ical.rules import WEEKDAYS
 from penncloud.services.calendars.ical.times import DAY_S, clock_in_utc, instant, time_text
@@ -64,7 +64,7 @@ def _begins_after(definition: Component, year: int) -> bool:
     return all(each.text("DTSTART")[:4] >= first for each in definition.children)
 
 
-@lru_cache(maxsize=128)
+@memoized(128)
 def _definition(name: str, year: int) -> Component:
     zone = find_named_zone(name) or guess_zone(name) or UTC
     runs: list[list[_Change]] = []

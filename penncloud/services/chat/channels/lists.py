@@ -114,7 +114,7 @@ class Lists:
         self._notifications = notifications
         self.threads = Threads(table, now)
         self._accesses: RowCache[tuple[str, str], Access[Read] | None] = RowCache(
-            table, _CACHED_BYTES, now
+            "channel_rights", table, _CACHED_BYTES, now
         )
 
     async def entries(self, user: str) -> dict[str, Entry]:

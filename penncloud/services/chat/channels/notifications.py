@@ -73,7 +73,7 @@ class ChatNotifications(Source):
         self._lists = lists
         self._people = people
         self._messages: RowCache[tuple[str, ...], dict[str, Message] | None] = RowCache(
-            table, _CACHED_BYTES, now
+            "chat_notifications", table, _CACHED_BYTES, now
         )
 
     async def current(

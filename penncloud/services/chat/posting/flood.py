@@ -38,7 +38,7 @@ class FloodLimit:
         self._burst = burst
         self._per_second = per_second
         # When each bucket will be full again.
-        self._full_at: Cache[str, float] = Cache(_MAX_REMEMBERED * ENTRY_BYTES)
+        self._full_at: Cache[str, float] = Cache("chat_rates", _MAX_REMEMBERED * ENTRY_BYTES)
 
     def take(self, sender: str, max_wait_s: float = 0) -> float:
         """Count a message or a change of one, and return the seconds until its turn.

@@ -25,7 +25,9 @@ _MAYBE_MARKUP: Final = re.compile(
     r"[\n*_~`\[\\@#:\uff20\uff03\uff1a]|www\.|^\s*(?:[>-]|\d+[.)])", re.IGNORECASE
 )
 _LINK_ATTRIBUTES: Final = 'target="_blank" rel="noopener noreferrer"'
-_rendered: Final[Cache[tuple[str, _Pairs, _Pairs, bool, str], str]] = Cache(_CACHED_BYTES)
+_rendered: Final[Cache[tuple[str, _Pairs, _Pairs, bool, str], str]] = Cache(
+    "chat_markup", _CACHED_BYTES
+)
 
 
 def mentioned_names(text: str) -> list[str]:

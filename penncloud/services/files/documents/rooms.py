@@ -38,7 +38,7 @@ class Rooms:
         trees = documents.trees
         self._documents = documents
         self._rights: RowCache[Hashable, Any] = RowCache(
-            trees.table, _CACHE_BYTES, trees.environment.now
+            "document_rights", trees.table, _CACHE_BYTES, trees.environment.now
         )
         self._shares = TimeShares(trees.environment.reactor.seconds)
         self._rooms: dict[str, Room] = {}

@@ -24,7 +24,7 @@ class TimeShares:
     def __init__(self, seconds: Callable[[], float]) -> None:
         self._seconds = seconds
         self._busy: set[Visitor] = set()
-        self._next_s: Cache[Visitor, float] = Cache(_MAX_VISITORS * ENTRY_BYTES)
+        self._next_s: Cache[Visitor, float] = Cache("document_rates", _MAX_VISITORS * ENTRY_BYTES)
 
     def must_wait(self, visitor: Visitor) -> bool:
         return visitor in self._busy or (self._next_s.get(visitor) or 0.0) > self._seconds()

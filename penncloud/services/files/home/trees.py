@@ -58,7 +58,11 @@ class Trees:
         table, environment = common.table, common.environment
         saves, blobs = CombinedSaves(table, environment.reactor), Blobs(table, environment)
         etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
-            table, MAX_ETAG_BYTES, environment.now, lambda found: _ETAG_BYTES * len(found)
+            "folder_etags",
+            table,
+            MAX_ETAG_BYTES,
+            environment.now,
+            lambda found: _ETAG_BYTES * len(found),
         )
         storage = Storage(common, saves, table, blobs, common.grants, common.quotas)
         return cls(

@@ -110,7 +110,7 @@ class NameSearch:
     def __init__(self, run_in_thread: RunInThread, saved_bytes: int = _SAVED_BYTES) -> None:
         self._saved_bytes = saved_bytes
         self._run_in_thread = run_in_thread
-        self._users: Cache[str, _UserNames] = Cache(MAX_KEPT_BYTES)
+        self._users: Cache[str, _UserNames] = Cache("file_names", MAX_KEPT_BYTES)
 
     async def search(
         self, tree: Tree[Read], folder_id: str, query: str, limit: int, *, with_hidden: bool = True

@@ -25,7 +25,9 @@ class SharedEntries:
 
     def __init__(self) -> None:
         # By owner and id, with the version of `tree`.
-        self._known: Cache[tuple[str, str], tuple[int, Location]] = Cache(MAX_REMEMBERED_BYTES)
+        self._known: Cache[tuple[str, str], tuple[int, Location]] = Cache(
+            "shared_entries", MAX_REMEMBERED_BYTES
+        )
 
     async def read(self, tree: Tree[Read], entry_ids: Collection[str]) -> dict[str, Entry]:
         """Return those entries of a tree that exist by their ids, folders with their sizes."""

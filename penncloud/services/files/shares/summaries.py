@@ -28,9 +28,9 @@ class ShareSummaries:
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
         self._kept: RowCache[Hashable, Any] = RowCache(
-            storage.table, MAX_SUMMARY_BYTES, storage.common.environment.now
+            "share_summaries", storage.table, MAX_SUMMARY_BYTES, storage.common.environment.now
         )
-        self._with_many: Cache[str, bool] = Cache(_OWNERS_BYTES)
+        self._with_many: Cache[str, bool] = Cache("owners_of_many_shares", _OWNERS_BYTES)
 
     def is_kept(self, owner: str) -> bool:
         return bool(self._with_many.get(owner))

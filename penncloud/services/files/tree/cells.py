@@ -17,12 +17,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.environment import Environment
 from penncloud.services.base.records import (
     BYTES,
@@ -191,7 +191,7 @@ def delete_node(entry: Entry) -> DeleteCell:
     return NODES[entry.id].delete()
 
 
-@lru_cache(REMEMBERED_COLUMNS)
+@memoized(REMEMBERED_COLUMNS)
 def entry_column(folder_id: str, kind: Kind, name: str) -> Column[Entry]:
     # The store refuses it too, but a form's megabyte must not stay in memory.
     if len(folder_id) > MAX_COL_BYTES:

@@ -9,12 +9,12 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Awaitable
-from functools import lru_cache
 from typing import Final, Literal, NamedTuple, TypeVar
 
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.blobs import BlobRef
@@ -327,7 +327,7 @@ def is_team_folder_id(entry_id: str) -> bool:
     return entry_id.endswith(_TEAM)
 
 
-@lru_cache(512)  # A request checks each name of its path several times.
+@memoized(512)  # A request checks each name of its path several times.
 def clean_name(text: str) -> str:
     """Return the name in Unicode normalization form C, or raise BadName.
 

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 import msgspec
 
+from penncloud.platform.cache import memoized
 from penncloud.services.base.records import BYTES, COUNTER, TEXT, Codec, Column, ReadOnlyRow, Slot
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder
 from penncloud.services.files.tree.rows import FILE_ROWS, REMEMBERED_COLUMNS
@@ -71,7 +71,7 @@ class SizeColumns(NamedTuple):
 ROOT_COLUMNS: Final = SizeColumns(ROOT_SIZE, ROOT_TIME)
 
 
-@lru_cache(REMEMBERED_COLUMNS)
+@memoized(REMEMBERED_COLUMNS)
 def size_columns(folder_id: str, name: str) -> SizeColumns:
     """Return the columns of the folder `name` in the folder `folder_id`."""
     key = folder_id, sort_key(name)

@@ -20,9 +20,9 @@ has to repeat that if `natural_key` or the types in `is_media` change.
 from __future__ import annotations
 
 import struct
-from functools import lru_cache
 from typing import Final, Literal
 
+from penncloud.platform.cache import memoized
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import BYTES, MARK, TEXT, Column, Columns
 from penncloud.services.files.tree.entries import FAVOURITE, MAX_NAME_BYTES, Entry, Location
@@ -81,13 +81,13 @@ def index_columns(entry: Entry) -> list[Column[Literal[True]]]:
     return columns
 
 
-@lru_cache(REMEMBERED_COLUMNS)
+@memoized(REMEMBERED_COLUMNS)
 def ordered(folder_id: str, order: Order | Literal["d"]) -> Index:
     """Return the index of the files of a folder in an order, or that of its subfolders."""
     return ORDER.under(folder_id).under(order)
 
 
-@lru_cache(_REMEMBERED_KEYS)
+@memoized(_REMEMBERED_KEYS)
 def name_key(name: str) -> bytes:
     """Return the KEY of a name. It ends with a slash and the name."""
     key = natural_key(name)

@@ -61,12 +61,12 @@ class PathHints:
     """The hints for all trees. Most have only a hash as their key: a collision is just a wrong hint."""
 
     def __init__(self, max_hints: int = MAX_HINTS) -> None:
-        self._folders: Cache[int, Hint] = Cache(max_hints * ENTRY_BYTES)
-        self._files: Cache[int, Hint] = Cache(max_hints * ENTRY_BYTES)
-        self._places: Cache[int, tuple[str, str]] = Cache(max_hints * ENTRY_BYTES)
-        self._owners: Cache[int, OwnerHint] = Cache(max_hints * ENTRY_BYTES)
+        self._folders: Cache[int, Hint] = Cache("folder_hints", max_hints * ENTRY_BYTES)
+        self._files: Cache[int, Hint] = Cache("file_hints", max_hints * ENTRY_BYTES)
+        self._places: Cache[int, tuple[str, str]] = Cache("place_hints", max_hints * ENTRY_BYTES)
+        self._owners: Cache[int, OwnerHint] = Cache("owner_hints", max_hints * ENTRY_BYTES)
         self._uploads: Cache[tuple[str, tuple[str, ...]], UploadHint] = Cache(
-            max_hints * ENTRY_BYTES
+            "upload_hints", max_hints * ENTRY_BYTES
         )
 
     def upload(self, owner: str, path: tuple[str, ...]) -> UploadHint | None:

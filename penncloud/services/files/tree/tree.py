@@ -112,8 +112,12 @@ class HistorySizes(NamedTuple):
 class KeptHistory:
     """The caches of `history.sizes`, by owner. `oldest` has sizes by the keys of `VERSIONS`."""
 
-    sizes: Cache[str, HistorySizes] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))
-    oldest: Cache[str, dict[tuple[str, int], int]] = field(factory=lambda: Cache(MAX_HISTORY_BYTES))
+    sizes: Cache[str, HistorySizes] = field(
+        factory=lambda: Cache("version_sizes", MAX_HISTORY_BYTES)
+    )
+    oldest: Cache[str, dict[tuple[str, int], int]] = field(
+        factory=lambda: Cache("oldest_versions", MAX_HISTORY_BYTES)
+    )
 
 
 @define(eq=False)

@@ -115,7 +115,7 @@ class Authenticator:
         self.app_passwords = AppPasswords(table, environment)
         self.two_factor = TwoFactor(table, environment, accounts)
         # Whether a program has sent the password of a version of the account, by name and MAC of the text.
-        self._checked: Cache[tuple[str, bytes], bool] = Cache(_CHECKED_BYTES)
+        self._checked: Cache[tuple[str, bytes], bool] = Cache("checked_passwords", _CHECKED_BYTES)
         self._checked_key = environment.entropy(32)
         self._turns = FairQueue(
             _CONCURRENT_LOGINS, MAX_WAITING_LOGINS, MAX_WAITING_LOGINS_PER_CLIENT

@@ -59,7 +59,9 @@ class LoginLog:
             for row, limit in ((LOGINS_ROW, max_entries), (FAILURES_ROW, max_failures))
         }
         # For each row and user, the times and sources of the entries of the last day.
-        self._recent: Cache[tuple[RowKind, str], list[tuple[float, str]]] = Cache(_RECENT_BYTES)
+        self._recent: Cache[tuple[RowKind, str], list[tuple[float, str]]] = Cache(
+            "recent_logins", _RECENT_BYTES
+        )
 
     async def signed_up(self, name: str, address: str, action: str = "sign up") -> None:
         await self._write(LOGINS_ROW, name, action, address)

@@ -132,7 +132,7 @@ class Sessions:
         self.lifetime_s = lifetime_s
         self._renew_after_s = min(_RENEW_AFTER_S, lifetime_s / 10)
         # By username and id.
-        self._cache: Cache[tuple[str, str], _CachedRecord] = Cache(_CACHE_BYTES)
+        self._cache: Cache[tuple[str, str], _CachedRecord] = Cache("sessions", _CACHE_BYTES)
 
     async def start(
         self, account: Account, *, device: str = "", address: str = ""

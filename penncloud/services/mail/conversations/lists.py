@@ -95,7 +95,7 @@ class Conversations:
 
     def __init__(self, mailbox: Mailbox[Read], jobs: Jobs, kept: KeptPages | None = None) -> None:
         self._mailbox = mailbox
-        self._kept: KeptPages = Cache(0) if kept is None else kept
+        self._kept: KeptPages = Cache("conversation_pages", 0) if kept is None else kept
         self._jobs = jobs
         self._index = ConversationIndex(mailbox)
 

@@ -120,7 +120,7 @@ class LocalDelivery:
         self.quotas = common.quotas
         self._common = common
         self._queue = queue
-        self._settings: Cache[str, KnownSettings] = Cache(max_settings_bytes)
+        self._settings: Cache[str, KnownSettings] = Cache("mail_settings", max_settings_bytes)
         self._batches = Batches(common.environment, MAX_ADDED, self._store_batch)
 
     async def receive(

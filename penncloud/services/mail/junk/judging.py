@@ -57,7 +57,9 @@ class Judge:
         self._common = common
         self._upgraded = upgraded
         # By owner and version.
-        self._remembered: Cache[tuple[str, str], Knowledge] = Cache(MAX_REMEMBERED_BYTES)
+        self._remembered: Cache[tuple[str, str], Knowledge] = Cache(
+            "spam_words", MAX_REMEMBERED_BYTES
+        )
         self._advisers: list[Adviser] = []
         self._advisers_until = 0.0
         # The recipients of a message share its tokens.

@@ -10,12 +10,12 @@ import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache
 from html import unescape
 from itertools import pairwise
 from typing import Final, NamedTuple
 
 from penncloud.platform.addresses import is_public
+from penncloud.platform.cache import memoized
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import Headers, parse_date, parse_headers
 from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
@@ -173,7 +173,7 @@ def _is_from_gateway(received: bytes) -> bool:
     return found is not None and _is_private(found[1])
 
 
-@lru_cache(_KEPT_FIELDS)
+@memoized(_KEPT_FIELDS)
 def _is_private(address: bytes) -> bool:
     with suppress(ValueError):
         return not is_public(address.decode())
@@ -190,7 +190,7 @@ def _header_tokens(headers: Headers, fields: Sequence[tuple[str, str]]) -> set[s
     return found
 
 
-@lru_cache(_KEPT_FIELDS)
+@memoized(_KEPT_FIELDS)
 def _field_tokens(name: str, value: str) -> Sequence[str]:
     found = ["field:" + name]
     if name == "date":
@@ -204,7 +204,7 @@ def _field_tokens(name: str, value: str) -> Sequence[str]:
     return found
 
 
-@lru_cache(_KEPT_FIELDS // 4)
+@memoized(_KEPT_FIELDS // 4)
 def _field_words(name: str, text: str) -> Sequence[str]:
     return [f"shape:{name} {_shape(text)[:12]}", *{f"{name}:{each}" for each in _words(text)}]
 
@@ -243,7 +243,7 @@ def _relations(
         yield "delay:unknown"
 
 
-@lru_cache(_KEPT_FIELDS)
+@memoized(_KEPT_FIELDS)
 def _domain(value: str) -> str:
     """Return the last two labels of the last address in a field."""
     found = _DOMAIN.findall(value)

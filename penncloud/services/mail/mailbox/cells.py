@@ -8,11 +8,11 @@ that is moved gets a new UID. The version of its cell is its modification sequen
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence, Set
-from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
 import msgspec
 
+from penncloud.platform.cache import memoized
 from penncloud.services.base.records import (
     COUNTER,
     HEX,
@@ -137,8 +137,8 @@ def _split_flags(value: bytes) -> frozenset[str]:
 
 
 _FEW_FLAGS_BYTES: Final = 100
-_few_flags: Final = lru_cache(4096)(_split_flags)
-_many_flags: Final = lru_cache(8)(_split_flags)
+_few_flags: Final = memoized(4096)(_split_flags)
+_many_flags: Final = memoized(8)(_split_flags)
 _decode_entry: Final = msgspec.json.Decoder(Entry).decode
 
 

@@ -142,7 +142,7 @@ class Listings:
 
     def __init__(self, max_bytes: int = MAX_KEPT_BYTES) -> None:
         # By owner, folder and `Folder.created`.
-        self._kept: Cache[tuple[str, str, int], Listing] = Cache(max_bytes)
+        self._kept: Cache[tuple[str, str, int], Listing] = Cache("mail_folders", max_bytes)
 
     async def read(self, mailbox: Mailbox[Read], status: FolderStatus) -> Listing:
         """Return the listing of a folder, with all changes that were made before this call."""

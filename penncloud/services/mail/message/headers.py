@@ -14,12 +14,12 @@ import unicodedata
 from collections.abc import Mapping
 from datetime import UTC
 from email.utils import parsedate_to_datetime
-from functools import lru_cache
 from itertools import groupby, islice
 
 import attrs
 from attrs import frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.services.formats.addresses import (
     MAX_NAME_PARTS,
     NamedAddress,
@@ -287,7 +287,7 @@ def parse_date(text: str) -> float | None:
     return _parse_date(text[:100])
 
 
-@lru_cache(64)  # The summary and the spam filter read the same fields.
+@memoized(64)  # The summary and the spam filter read the same fields.
 def _parse_date(text: str) -> float | None:
     try:
         date = parsedate_to_datetime(text)

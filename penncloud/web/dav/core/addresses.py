@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from functools import lru_cache
 from typing import Final
 from urllib.parse import quote, unquote_to_bytes
 
 from attrs import frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.services.base.locks import Path
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -68,12 +68,12 @@ class Root:
 
 
 # Listings have the address of their folder in each entry.
-@lru_cache(100)
+@memoized(100)
 def _encode(path: Path) -> str:
     return "".join(f"/{quote(name, safe='')}" for name in path)
 
 
-@lru_cache(100)
+@memoized(100)
 def _root_names(address: str) -> Path:
     return _names(address.encode())
 

@@ -52,7 +52,7 @@ class WebDav(Generic[_T]):
         handlers = {name: each for name, each in HANDLERS.items() if name in self._kind.methods}
         handlers |= more_methods
         polls: RowCache[Hashable, bytes | None] = RowCache(
-            self._context.cloud.table, MAX_POLL_BYTES, self._context.environment.now
+            "dav_polls", self._context.cloud.table, MAX_POLL_BYTES, self._context.environment.now
         )
 
         async def handle(handler: Handler, request: WebRequest, user: str) -> bytes | None:

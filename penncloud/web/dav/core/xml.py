@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
 from typing import Final, Literal
 from xml.etree.ElementTree import Element, ParseError, register_namespace, tostring
 from xml.parsers.expat import ExpatError, ParserCreate, XMLParserType
@@ -16,6 +15,7 @@ from xml.parsers.expat import ExpatError, ParserCreate, XMLParserType
 from attrs import define, field, frozen
 from defusedxml.ElementTree import DefusedXMLParser, fromstring
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.long_work import Pace, paced
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -88,7 +88,7 @@ class Tag:
     empty: str
 
     @staticmethod
-    @lru_cache(_REMEMBERED_TAGS)
+    @memoized(_REMEMBERED_TAGS)
     def of(name: str) -> Tag:
         namespace, _, local = name.removeprefix("{").rpartition("}")
         prefix = _PREFIXES.get(namespace)
@@ -263,7 +263,7 @@ def parse_propfind(request: WebRequest) -> PropertyQuery:
     return (_propfind_query if is_short else _propfind_query.__wrapped__)(request.data)
 
 
-@lru_cache(_REMEMBERED_QUERIES)
+@memoized(_REMEMBERED_QUERIES)
 def _propfind_query(data: bytes) -> PropertyQuery:
     root = _parse(data, "propfind")
     query = PropertyQuery("allprop") if root is None else property_query(root)
