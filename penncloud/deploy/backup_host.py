@@ -34,8 +34,8 @@ from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.common import Common
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient
-from penncloud.store.coordinator.records import Records, read_record, update_record
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
+from penncloud.store.coordinator.state import ClusterRecord
 
 RETRY_S: Final = 30.0
 # Our units can write here, but not below /etc.
@@ -103,7 +103,7 @@ class BackupHost:
             await coordinators.stop()
 
     @asynccontextmanager
-    async def _database_records(self, environment: Environment) -> AsyncIterator[Records]:
+    async def _database_records(self, environment: Environment) -> AsyncIterator[ClusterRecords]:
         files = _FileRecords(self._directory)
         tls = self.layout.tls if self.layout is not None else self.cluster.tls_dir
         key = read_records_key(Path(tls)) if tls and self.cluster.store.url else None
@@ -147,14 +147,14 @@ class BackupHost:
 
 @frozen
 class _FileRecords:
-    """Stands for the `Records` on a host without their key. It takes whole names, and has no versions."""
+    """Stands for the `ClusterRecords` on a host without their key. It takes whole names, and has no versions."""
 
     directory: Path
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         path = self.directory / f"{prefix}.json"
         try:
-            return {prefix: Record(value=path.read_bytes())}
+            return {prefix: ClusterRecord(value=path.read_bytes())}
         except FileNotFoundError:
             return {}
         except OSError as error:
@@ -176,17 +176,17 @@ class _MirroredRecords:
     missing one, or else `default` does.
     """
 
-    shared: Records
+    shared: ClusterRecords
     files: _FileRecords
     default: bytes
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         copy = (await read_record(self.files, prefix)).value
         value = await update_record(self.shared, prefix, lambda old: old or copy or self.default)
         if value != copy:
             await self.files.write_record(prefix, value, 0)
         record = await read_record(self.shared, prefix)
-        return {prefix: record if record.value else Record(value)}
+        return {prefix: record if record.value else ClusterRecord(value)}
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
         await self.shared.write_record(name, value, expected_version)

@@ -24,7 +24,7 @@ from penncloud.store.client.connect import connect_directory
 from penncloud.store.client.database_records import KEY_BYTES, RecordsKey
 from penncloud.store.client.directory import DEADLINE_S, ClusterView, CoordinatorClient
 from penncloud.store.client.table_directory import TableDirectory
-from penncloud.store.coordinator.records import Records
+from penncloud.store.coordinator.cluster_records import ClusterRecords
 
 # The implementations of `CloudAccess`, which also are a `ServerDirectory`.
 CloudClient: TypeAlias = CoordinatorClient | TableDirectory
@@ -35,7 +35,7 @@ _KEY_FILE: Final = "records.secret"
 _RENEW_S: Final = 300.0
 
 
-class CloudAccess(Records, Protocol):
+class CloudAccess(ClusterRecords, Protocol):
     """Methods raise CallFailed, and Unavailable in a minority or without the database."""
 
     async def view(self) -> ClusterView:

@@ -34,7 +34,7 @@ from penncloud.deploy.topology import ROLES, Topology
 from penncloud.platform.config import SECRET_KEYS, SECTIONS, read_file, section
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import replace_file
-from penncloud.store.coordinator.records import Records, update_record
+from penncloud.store.coordinator.cluster_records import ClusterRecords, update_record
 
 if TYPE_CHECKING:  # Agents need little memory without the services.
     from penncloud.services.base.audit.log import AuditLog
@@ -185,7 +185,7 @@ def read_named_file(name: str, path: str) -> str:
 # -- the record --------------------------------------------------------------------------------------
 
 
-async def propose(records: Records, changes: Values, paths: Mapping[str, str] = {}) -> int:
+async def propose(records: ClusterRecords, changes: Values, paths: Mapping[str, str] = {}) -> int:
     """Ask the machines to make these changes. Return the revision. Raises as `update_record`."""
 
     def add(data: bytes) -> bytes:
@@ -210,7 +210,7 @@ async def propose(records: Records, changes: Values, paths: Mapping[str, str] = 
 
 
 async def change(
-    records: Records,
+    records: ClusterRecords,
     audit: AuditLog,
     actor: str,
     changes: CloudConfiguration,

@@ -33,8 +33,8 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
 from penncloud.store.client.directory import ClusterView
+from penncloud.store.coordinator.cluster_records import read_record, update_record
 from penncloud.store.coordinator.dual_stack_machines import write_dual_stack
-from penncloud.store.coordinator.records import read_record, update_record
 from penncloud.store.table import Unavailable
 
 CHECK_INTERVAL_S: Final = 3.0

@@ -16,8 +16,8 @@ from penncloud.platform.plain_files import replace_file
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NodeInfo
+from penncloud.store.coordinator.cluster_records import ClusterRecords, update_record
 from penncloud.store.coordinator.dual_stack_machines import write_dual_stack
-from penncloud.store.coordinator.records import Records, update_record
 
 _MACHINE: Final = re.compile(r"machine[-_ ]?([0-9]{1,6})", re.IGNORECASE)
 
@@ -87,7 +87,7 @@ async def _unless_gone(removal: Awaitable[None]) -> None:
             raise
 
 
-async def forget_report(records: Records, machine: str) -> None:
+async def forget_report(records: ClusterRecords, machine: str) -> None:
     """Remove what a machine has reported about its configuration. Raises as `update_record`."""
 
     def without(data: bytes) -> bytes:

@@ -24,7 +24,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.tls.authority import CertificateAuthority, is_grown, pin_of
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.store.client.table_directory import TableDirectory
-from penncloud.store.coordinator.records import read_record
+from penncloud.store.coordinator.cluster_records import read_record
 
 
 @frozen

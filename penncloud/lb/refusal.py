@@ -18,7 +18,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.store.client.directory import NodeInfo
-from penncloud.store.coordinator.records import RecordReader
+from penncloud.store.coordinator.cluster_records import RecordReader
 
 POLL_S: Final = 3.0
 # The failover of a database looks the same to all machines, and must close no connection.

@@ -10,7 +10,7 @@ from attrs import define, field
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.store.client.directory import CallbackList, ClusterView, NodeInfo, NoSuchNode
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.table import Subscription, Unavailable
 
 OLD_SERVER = NodeInfo("http", "http-old", "127.0.0.1", 1, 1, "dead", data_version=0)
@@ -32,7 +32,7 @@ class MemoryDirectory:
     current: ClusterView = field(factory=lambda: ClusterView([], [], []))
     unavailable: bool = False
     _callbacks: CallbackList = field(factory=CallbackList)
-    records: dict[str, Record] = field(factory=dict)
+    records: dict[str, ClusterRecord] = field(factory=dict)
     _records_version: int = 0
 
     def start(self) -> None: ...
@@ -50,16 +50,16 @@ class MemoryDirectory:
         self._require_available()
         return self.current
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         self._require_available()
         return {name: one for name, one in sorted(self.records.items()) if name.startswith(prefix)}
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
         self._require_available()
-        if self.records.get(name, Record()).version != expected_version:
+        if self.records.get(name, ClusterRecord()).version != expected_version:
             raise CallFailed("STALE", f"the record {name} was changed meanwhile")
         self._records_version += 1
-        self.records[name] = Record(value, self._records_version)
+        self.records[name] = ClusterRecord(value, self._records_version)
         if not value:
             del self.records[name]
 

@@ -10,13 +10,13 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.lb.refusal import POLL_S, Refusal
 from penncloud.platform.config import Cluster, Store
 from penncloud.services.cluster.dns_report import RECORD, DnsReport
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
 from tests.lb.test_proxy import OK, ProxyCase, get
 from tests.processes.ports import free_ports
 
-IN_DNS = {RECORD: Record(msgspec.json.encode(DnsReport("rfc2136", 30)), 1)}
+IN_DNS = {RECORD: ClusterRecord(msgspec.json.encode(DnsReport("rfc2136", 30)), 1)}
 
 
 class DecisionTests(SynchronousTestCase):

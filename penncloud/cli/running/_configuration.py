@@ -26,8 +26,8 @@ from penncloud.services.cluster.configuration import ConfigurationReport, read_r
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
 from penncloud.store.client.table_directory import TableDirectory
+from penncloud.store.coordinator.cluster_records import read_record
 from penncloud.store.coordinator.machines import natural_order
-from penncloud.store.coordinator.records import read_record
 from penncloud.store.table import Unavailable
 
 _POLL_S: Final = 0.25

@@ -45,10 +45,10 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
+from penncloud.store.coordinator.cluster_records import RecordReader
 from penncloud.store.coordinator.invitations import bar_machine, read_invitations
 from penncloud.store.coordinator.machines import by_machine, survival
 from penncloud.store.coordinator.raft_store import RaftStore, inspect
-from penncloud.store.coordinator.records import RecordReader
 from penncloud.store.coordinator.take_over import StoredCoordinator
 from penncloud.store.table import Unavailable
 

@@ -36,7 +36,7 @@ from penncloud.services.cluster.dns_report import (
     read_dns_report,
 )
 from penncloud.services.cluster.floating_address import Floating, read_floating
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.table import Unavailable
 
 APPLY_TIMEOUT_S: Final = 120.0

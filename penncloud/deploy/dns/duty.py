@@ -11,7 +11,7 @@ from penncloud.deploy.dns import STATE_RECORD
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.loop import Loop
 from penncloud.platform.environment import Environment
-from penncloud.store.coordinator.records import read_record
+from penncloud.store.coordinator.cluster_records import read_record
 
 if TYPE_CHECKING:
     from penncloud.deploy.dns.machine import Machine

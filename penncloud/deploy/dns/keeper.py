@@ -20,7 +20,7 @@ from penncloud.deploy.dns.survey import Facts, Survey
 from penncloud.deploy.dns.zones import Change, ProviderFailed
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.cluster.dns_report import PROVIDERS, RECORD, DnsReport, decode_dns_report
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 
 FIRST_PAUSE_S: Final = 2.0
 MAX_PAUSE_S: Final = 60.0

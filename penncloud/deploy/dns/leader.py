@@ -19,8 +19,8 @@ from penncloud.platform.dns_record import DnsRecord
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cluster import dns_report
 from penncloud.store.client.directory import ClusterView
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.coordinator.machines import machine_of
-from penncloud.store.coordinator.records import update_record
 
 PROBE_PAUSE_S: Final = 2.0
 KEYS_INTERVAL_S: Final = 5.0

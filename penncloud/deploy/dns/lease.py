@@ -11,7 +11,7 @@ from typing import Final
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
-from penncloud.store.coordinator.records import Records, read_record, update_record
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
 
 LEASE_S: Final = 5.0
 _RECORD: Final = "dns/lease"
@@ -24,7 +24,7 @@ class Superseded(PennCloudError):
 class Lease:
     """Methods raise CallFailed, and Unavailable in a minority."""
 
-    def __init__(self, environment: Environment, records: Records, machine: str) -> None:
+    def __init__(self, environment: Environment, records: ClusterRecords, machine: str) -> None:
         self._environment = environment
         self._records = records
         self._prefix = f"{machine} ".encode()

@@ -10,7 +10,12 @@ from penncloud.deploy.dns import STATE_RECORD
 from penncloud.deploy.dns.addresses import Rotation
 from penncloud.deploy.dns.plan import Owned
 from penncloud.services.cluster.dns_report import DEFAULT_TTL_S, PROVIDERS, Provider
-from penncloud.store.coordinator.records import RecordReader, Records, read_record, update_record
+from penncloud.store.coordinator.cluster_records import (
+    ClusterRecords,
+    RecordReader,
+    read_record,
+    update_record,
+)
 
 
 class Connection(msgspec.Struct, frozen=True):
@@ -59,7 +64,7 @@ async def read_state(records: RecordReader) -> DnsState:
     return _decode((await read_record(records, STATE_RECORD)).value)
 
 
-async def update_state(records: Records, change: Callable[[DnsState], DnsState]) -> DnsState:
+async def update_state(records: ClusterRecords, change: Callable[[DnsState], DnsState]) -> DnsState:
     """See `update_record`."""
 
     def changed(data: bytes) -> bytes:

@@ -23,7 +23,7 @@ from penncloud.services.cluster.floating_address import (
     read_floating,
     read_placement,
 )
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.table import Unavailable
 
 _TAKE_TIMEOUT_S: Final = 120.0

@@ -32,8 +32,8 @@ from penncloud.services.cluster.floating_address import (
     running_agents,
 )
 from penncloud.store.client.directory import NodeInfo
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.coordinator.machines import machine_of
-from penncloud.store.coordinator.records import update_record
 
 IDLE_S: Final = 4.0
 _ORDER_S: Final = 0.5

@@ -23,7 +23,7 @@ from penncloud.services.common import Common
 from penncloud.services.health.machines import TURN_RECORD, Turn, decode_turn
 from penncloud.services.health.reports import read_reports
 from penncloud.store.client.directory import ClusterView, NodeInfo
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.table import Unavailable
 
 _READ_S: Final = 3.0

@@ -10,7 +10,7 @@ from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
 from penncloud.store.client.directory import ServerDirectory
-from penncloud.store.coordinator.records import PUBLIC, read_record
+from penncloud.store.coordinator.cluster_records import PUBLIC, read_record
 
 RECORD: Final = f"{PUBLIC}configuration"
 

@@ -11,7 +11,7 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
-from penncloud.store.coordinator.records import PUBLIC, RecordReader, read_record
+from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader, read_record
 
 RECORD: Final = f"{PUBLIC}dns"
 SUBJECT: Final = "DNS"

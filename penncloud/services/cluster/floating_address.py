@@ -12,9 +12,9 @@ from attrs import frozen
 from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.findings import Finding
+from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader
 from penncloud.store.coordinator.machines import by_machine, machine_of
 from penncloud.store.coordinator.messages import ClusterView, NodeInfo
-from penncloud.store.coordinator.records import PUBLIC, RecordReader
 
 _PREFIX: Final = PUBLIC + "floating/"
 ADDRESS_RECORD: Final = _PREFIX + "address"

@@ -14,7 +14,7 @@ from penncloud.services.contacts.csv_columns import IGNORED, CsvColumn, columns_
 from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.contacts.dates import NO_DATE
 from penncloud.services.contacts.fields import LABELS, Fields, Labelled, PostalAddress
-from penncloud.services.formats.headed_tables import HeadedTable, Record, find_table
+from penncloud.services.formats.headed_tables import HeadedTable, TableRow, find_table
 from penncloud.services.formats.import_notes import ImportNotes
 
 # Google puts this between several values in a cell.
@@ -95,7 +95,7 @@ def _rate_headings(cells: list[str]) -> int:
 
 
 def _check_cells(
-    table: HeadedTable, columns: list[CsvColumn | None], record: Record, notes: ImportNotes
+    table: HeadedTable, columns: list[CsvColumn | None], record: TableRow, notes: ImportNotes
 ) -> None:
     if record.misfit:
         notes.add(record.line, record.misfit)
@@ -129,7 +129,7 @@ def _check_cells(
 
 
 def _values(
-    table: HeadedTable, columns: list[CsvColumn | None], record: Record, notes: ImportNotes
+    table: HeadedTable, columns: list[CsvColumn | None], record: TableRow, notes: ImportNotes
 ) -> tuple[dict[str, Any], list[str]]:
     """Return the arguments for `Fields`, and the lines for the note."""
     values: dict[str, Any] = {}

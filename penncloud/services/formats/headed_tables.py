@@ -41,7 +41,7 @@ _MADE_DATE: Final = re.compile(
 
 
 @frozen
-class Record:
+class TableRow:
     """A row with a cell for each heading.
 
     `misfit` is the note for a row that had more cells. With `is_too_long`, they were not all blank.
@@ -66,7 +66,7 @@ class HeadedTable:
         heading = "".join(self.header.cells[index : index + 1])[:100].strip()
         return _quoted(heading or str(index + 1))
 
-    def records(self, notes: ImportNotes, ignored: Container[int] = ()) -> Iterator[Record]:
+    def records(self, notes: ImportNotes, ignored: Container[int] = ()) -> Iterator[TableRow]:
         """Yield the rows below the headings. The cells of `ignored` columns are empty."""
         headings = self.headings
         if len(self.header.cells) > MAX_COLUMNS:
@@ -93,11 +93,11 @@ class HeadedTable:
                     for index, cell in enumerate(written[:MAX_COLUMNS])
                 ]
                 is_too_long = any(map(str.strip, row.cells[len(self.header.cells) :]))
-                yield Record(
+                yield TableRow(
                     row.line, cells + [""] * (len(headings) - len(cells)), misfit, is_too_long
                 )
 
-    def check_words(self, record: Record, index: int, notes: ImportNotes) -> None:
+    def check_words(self, record: TableRow, index: int, notes: ImportNotes) -> None:
         """Note the damage that shows in a cell which holds neither a date nor free text."""
         cell = record.cells[index]
         if _LOST_LETTERS.search(cell):

@@ -14,7 +14,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.health.cluster_findings import lost_machines
 from penncloud.store.client.directory import ServerDirectory
-from penncloud.store.coordinator.records import PUBLIC, RecordReader, read_record
+from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader, read_record
 
 TURN_RECORD: Final = PUBLIC + "upgrade"
 POLL_S: Final = 10.0

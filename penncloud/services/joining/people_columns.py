@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.headed_tables import HeadedTable, Record
+from penncloud.services.formats.headed_tables import HeadedTable, TableRow
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.joining.standing import plain_word, read_standing, tells_standing
 
@@ -45,7 +45,7 @@ def _kind(heading: str) -> str:
     return next((kind for kind, pattern in _HEADINGS.items() if pattern.fullmatch(plain)), "")
 
 
-def column_kinds(table: HeadedTable, rows: Sequence[Record], notes: ImportNotes) -> list[str]:
+def column_kinds(table: HeadedTable, rows: Sequence[TableRow], notes: ImportNotes) -> list[str]:
     """Return what each column holds: a key of `_HEADINGS`, "standing", or "" if it is not used."""
     kinds = [_kind(cell) for cell in table.headings]
     for index, kind in enumerate(kinds):

@@ -15,7 +15,7 @@ from penncloud.platform.i18n import Number, message_of, tr, trn
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, parse_address
 from penncloud.services.formats.csv_tables import decode_table, read_rows
 from penncloud.services.formats.folding import fold
-from penncloud.services.formats.headed_tables import HeadedTable, Record, find_table
+from penncloud.services.formats.headed_tables import HeadedTable, TableRow, find_table
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.user_names import plain_signs, user_name
@@ -143,7 +143,7 @@ def _in_table(
 
 
 def _in_row(
-    row: Record, kinds: Sequence[str], domains: Sequence[str], notes: ImportNotes
+    row: TableRow, kinds: Sequence[str], domains: Sequence[str], notes: ImportNotes
 ) -> Listed:
     cells: dict[str, list[str]] = defaultdict(list)
     for kind, cell in zip(kinds, row.cells, strict=False):

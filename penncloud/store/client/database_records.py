@@ -23,8 +23,13 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import CallFailed
-from penncloud.store.coordinator.records import MAX_ATTEMPTS, PUBLIC, check_size, read_record
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.cluster_records import (
+    MAX_ATTEMPTS,
+    PUBLIC,
+    check_size,
+    read_record,
+)
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.table import Cell, Conflict
 
 KEY_BYTES: Final = 32
@@ -104,13 +109,13 @@ class DatabaseRecords:
     _key: RecordsKey | None
     _deadline_s: float
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         key = None if self._key is None and prefix.startswith(PUBLIC) else await self._key_in_use()
         key_id = key.id if key else b""
         records = {}
         for cell in await self._cells.scan_records(key_id, prefix.encode(), self._deadline_s):
             if value := key.unseal(cell.col, cell.value) if key else cell.value[_SIGNATURE_BYTES:]:
-                records[cell.col.decode(errors="replace")] = Record(value, cell.version)
+                records[cell.col.decode(errors="replace")] = ClusterRecord(value, cell.version)
         return records
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
@@ -142,11 +147,11 @@ class DatabaseRecords:
     async def delete_all(self, key: RecordsKey) -> None:
         await evolve(self, key=key)._adopt({})
 
-    async def _adopt(self, wanted: dict[str, Record]) -> bool:
+    async def _adopt(self, wanted: dict[str, ClusterRecord]) -> bool:
         """Make the records equal to these. Return whether any differed."""
         present, has_differed = await self.read_records(""), False
         for name in sorted(present.keys() | wanted.keys()):
-            old, new = present.get(name, Record()), wanted.get(name, Record())
+            old, new = present.get(name, ClusterRecord()), wanted.get(name, ClusterRecord())
             if old.value != new.value:
                 await self.write_record(name, new.value, old.version)
                 has_differed = True

@@ -26,6 +26,12 @@ from penncloud.rpc.registration import (
     Worker,
 )
 from penncloud.store.coordinator.admission_messages import InvitationList, Invite, ListInvitations
+from penncloud.store.coordinator.cluster_records import (
+    ReadRecords,
+    RecordsRead,
+    RecordWritten,
+    WriteRecord,
+)
 from penncloud.store.coordinator.messages import (
     AddCoordinator,
     ClusterView,
@@ -46,8 +52,7 @@ from penncloud.store.coordinator.messages import (
     TransferLeadership,
     ViewCluster,
 )
-from penncloud.store.coordinator.records import ReadRecords, RecordsRead, RecordWritten, WriteRecord
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.table import Subscription, Unavailable
 
 __all__ = [
@@ -118,7 +123,7 @@ class ServerDirectory(Protocol):
 
     async def view(self) -> ClusterView: ...
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         """See `store.coordinator.records`. Servers read only the public ones. Raises CallFailed."""
         ...
 
@@ -294,12 +299,12 @@ class CoordinatorClient:
         """
         await self.call(ForceTablet(tablet, node_id, self._new_request_id()), ServerChanged)
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
-        """See `store.coordinator.records.Records`."""
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
+        """See `store.coordinator.records.ClusterRecords`."""
         return (await self.call(ReadRecords(prefix), RecordsRead)).records
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
-        """See `store.coordinator.records.Records`."""
+        """See `store.coordinator.records.ClusterRecords`."""
         call = WriteRecord(name, value, expected_version, self._new_request_id())
         await self.call(call, RecordWritten)
 

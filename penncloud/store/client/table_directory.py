@@ -38,7 +38,7 @@ from penncloud.store.client.directory import (
 )
 from penncloud.store.client.store_table import StoreTable
 from penncloud.store.coordinator.invitations import tell_of_removal
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.table import Cell, DeleteCell, Subscription, Table, Unavailable, scan_all
 
 ROW: Final = b"servers"
@@ -249,7 +249,7 @@ class TableDirectory:
         credentials = self._environment.credentials
         return credentials is not None and bool(credentials.removed.refusal(node_id))
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         return await self.records.read_records(prefix)
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:

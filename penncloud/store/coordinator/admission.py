@@ -43,6 +43,7 @@ from penncloud.store.coordinator.admission_messages import (
     SetInvitePassword,
     Withdraw,
 )
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record
 from penncloud.store.coordinator.dual_stack_machines import read_dual_stack
 from penncloud.store.coordinator.invitations import (
     Invitation,
@@ -56,7 +57,6 @@ from penncloud.store.coordinator.machine_password import MachinePassword
 from penncloud.store.coordinator.machines import server_id
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.coordinator.raft_driver import RaftDriver
-from penncloud.store.coordinator.records import Records, read_record
 from penncloud.store.coordinator.shared_authority import SharedAuthority
 
 # The record that a new machine gets with its certificates.
@@ -113,7 +113,7 @@ class Admissions:
         self,
         environment: Environment,
         members: Members,
-        records: Records,
+        records: ClusterRecords,
         authority: SharedAuthority,
         *,
         store: Store,

@@ -9,7 +9,12 @@ from typing import Final
 
 import msgspec
 
-from penncloud.store.coordinator.records import RecordReader, Records, read_record, update_record
+from penncloud.store.coordinator.cluster_records import (
+    ClusterRecords,
+    RecordReader,
+    read_record,
+    update_record,
+)
 
 _RECORD: Final = "dual-stack"
 
@@ -18,7 +23,9 @@ async def read_dual_stack(records: RecordReader) -> dict[str, list[str]]:
     return _decode((await read_record(records, _RECORD)).value)
 
 
-async def write_dual_stack(records: Records, machine: str, addresses: list[str] | None) -> None:
+async def write_dual_stack(
+    records: ClusterRecords, machine: str, addresses: list[str] | None
+) -> None:
     """Set the addresses of a machine, or remove it with None. Raises as `update_record`."""
 
     def change(data: bytes) -> bytes:

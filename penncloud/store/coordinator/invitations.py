@@ -16,8 +16,8 @@ from penncloud.platform.tls import PeerName
 from penncloud.platform.tls.removed_machines import Removals, machine_number
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.admission_messages import InvitationInfo, digest_of
-from penncloud.store.coordinator.records import Records, read_record, update_record
-from penncloud.store.coordinator.state import Record, State
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
+from penncloud.store.coordinator.state import ClusterRecord, State
 
 RECORD: Final = "admission"
 MAX_INVITATIONS: Final = 100
@@ -148,7 +148,7 @@ class Invitations(msgspec.Struct):
 
 def removals_in(state: State) -> Removals:
     """Return the removed machines in a coordinator's state."""
-    barred = _barred(state.records.get(RECORD, Record()).value)
+    barred = _barred(state.records.get(RECORD, ClusterRecord()).value)
     if not barred:
         return {}
     return removals_of(barred, {name: one.node.machine for name, one in state.nodes.items()})
@@ -178,12 +178,12 @@ def _barred(value: bytes) -> tuple[int, ...]:
     return tuple(Invitations.decode(value).barred)
 
 
-async def read_invitations(records: Records) -> Invitations:
+async def read_invitations(records: ClusterRecords) -> Invitations:
     return Invitations.decode((await read_record(records, RECORD)).value)
 
 
 async def change_invitations(
-    records: Records, change: Callable[[Invitations], None]
+    records: ClusterRecords, change: Callable[[Invitations], None]
 ) -> Invitations:
     """Apply `change` atomically, and return the result. Raises as `update_record`."""
 
@@ -197,6 +197,6 @@ async def change_invitations(
     return Invitations.decode(await update_record(records, RECORD, apply))
 
 
-async def bar_machine(records: Records, machine: int) -> None:
+async def bar_machine(records: ClusterRecords, machine: int) -> None:
     """Make all servers refuse the certificates of a removed machine. Raises as `update_record`."""
     await change_invitations(records, lambda invitations: invitations.bar(machine))

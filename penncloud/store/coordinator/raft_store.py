@@ -31,7 +31,7 @@ from attrs import define, field, frozen
 from penncloud.platform.disk import Disk
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
-from penncloud.store.lsm.record import Record, decode, encode
+from penncloud.store.lsm.record import DiskRecord, decode, encode
 from penncloud.store.lsm.wal import WriteAheadLog
 from penncloud.store.lsm.wal_reader import LogReader
 from penncloud.store.raft.messages import Entry, HardState, Membership, Snapshot
@@ -218,7 +218,7 @@ def inspect(disk: Disk) -> tuple[PersistentState | None, list[str]]:
         damages = [damage.reason for damage in found.damages]
         for number in found.segments:
             for item in reader.items(number):
-                if isinstance(item, Record) and item.payload[:1] == b"D":
+                if isinstance(item, DiskRecord) and item.payload[:1] == b"D":
                     if item.position >= found.end:
                         break
                     replay.add(item.payload[1:])

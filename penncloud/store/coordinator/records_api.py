@@ -7,11 +7,7 @@ from typing import Final
 from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import CallFailed, RpcError
 from penncloud.rpc.protocol import Calls, RpcProtocol
-from penncloud.store.coordinator.commands import SetRecord
-from penncloud.store.coordinator.messages import CoordinatorStatus, GetStatus
-from penncloud.store.coordinator.peers import STATUS_TIMEOUT_S, Peers
-from penncloud.store.coordinator.raft_driver import RaftDriver, accepted
-from penncloud.store.coordinator.records import (
+from penncloud.store.coordinator.cluster_records import (
     PUBLIC,
     ReadRecords,
     RecordsRead,
@@ -19,7 +15,11 @@ from penncloud.store.coordinator.records import (
     WriteRecord,
     check_size,
 )
-from penncloud.store.coordinator.state import RECORDS_FORMAT, Record
+from penncloud.store.coordinator.commands import SetRecord
+from penncloud.store.coordinator.messages import CoordinatorStatus, GetStatus
+from penncloud.store.coordinator.peers import STATUS_TIMEOUT_S, Peers
+from penncloud.store.coordinator.raft_driver import RaftDriver, accepted
+from penncloud.store.coordinator.state import RECORDS_FORMAT, ClusterRecord
 
 WRITERS: Final = ("admin", "coordinator")
 
@@ -39,7 +39,7 @@ class CoordinatorRecords:
         calls.on_call(ReadRecords, self._read)
         calls.on_call(WriteRecord, self._write, WRITERS)
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         await self._raft.read_barrier()
         records = self._raft.state.records
         return {name: records[name] for name in sorted(records) if name.startswith(prefix)}

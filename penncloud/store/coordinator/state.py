@@ -53,7 +53,7 @@ class SplitRecord(msgspec.Struct, frozen=True):
     high: int
 
 
-class Record(msgspec.Struct, frozen=True):
+class ClusterRecord(msgspec.Struct, frozen=True):
     """A named value, see `records`. No version is used twice, also after a deletion."""
 
     value: bytes = b""
@@ -75,7 +75,7 @@ class State(msgspec.Struct):
     requests: dict[str, Rejected | None] = {}
     next_tablet: int = 1
     splits: dict[int, SplitRecord] = {}
-    records: dict[str, Record] = {}
+    records: dict[str, ClusterRecord] = {}
     records_version: int = 0
 
     def current_tablets(self, tablet: int) -> list[TabletRecord]:
@@ -101,7 +101,7 @@ class _Snapshot(msgspec.Struct, frozen=True):
     next_tablet: int = 0
     splits: list[SplitRecord] = []
     refused: dict[str, Rejected] = {}
-    records: dict[str, Record] = {}
+    records: dict[str, ClusterRecord] = {}
     records_version: int = 0
 
 

@@ -42,8 +42,8 @@ from penncloud.store.coordinator.commands import (
     TabletRecord,
 )
 from penncloud.store.coordinator.state import (
+    ClusterRecord,
     NodeRecord,
-    Record,
     SplitRecord,
     State,
     decode_state,
@@ -219,7 +219,7 @@ class StateMachine:
 
     def _set_record(self, command: SetRecord) -> Result:
         name, records = command.name, self.state.records
-        if records.get(name, Record()).version != command.expected_version:
+        if records.get(name, ClusterRecord()).version != command.expected_version:
             _reject("STALE", f"the record {name} was changed meanwhile")
         others = [len(key) + len(one.value) for key, one in records.items() if key != name]
         size = sum(others) + len(name) + len(command.value)
@@ -227,7 +227,7 @@ class StateMachine:
             _reject("TOO_MANY", f"the coordinators have no room for the record {name}")
         self.state.records_version += 1
         if command.value:
-            records[name] = Record(command.value, self.state.records_version)
+            records[name] = ClusterRecord(command.value, self.state.records_version)
         else:
             records.pop(name, None)
         return Applied()

@@ -16,7 +16,7 @@ from penncloud.store.coordinator.commands import Command, ForgetCoordinator, For
 from penncloud.store.coordinator.invitations import bar_machine
 from penncloud.store.coordinator.raft_driver import accepted
 from penncloud.store.coordinator.raft_store import PersistentState, RaftStore
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.coordinator.state_machine import StateMachine
 from penncloud.store.raft.messages import HardState, Membership, Snapshot
 
@@ -43,7 +43,7 @@ class StoredCoordinator:
         lost = {node.id for node in self.nodes if node.machine in machines}
         return sum(set(one.members) <= lost for one in self._machine.state.tablets.values())
 
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         records = self._machine.state.records
         return {name: records[name] for name in records if name.startswith(prefix)}
 

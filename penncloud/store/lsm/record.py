@@ -40,7 +40,7 @@ _ZEROS: Final = bytes(64 * 1024)
 
 
 @frozen
-class Record:
+class DiskRecord:
     """A valid record. `end` is the position after it."""
 
     position: int
@@ -71,7 +71,7 @@ def encode(payload: Sequence[bytes], position: int, synced: int) -> list[bytes]:
     return [_HEADER.pack(MAGIC, length, crc, synced), *payload]
 
 
-def decode(data: bytes, offset: int, position: int) -> Record | None:
+def decode(data: bytes, offset: int, position: int) -> DiskRecord | None:
     """Return the record at `offset` of `data`, or None if it is not valid at `position`."""
     start = offset + HEADER_BYTES
     if start > len(data):
@@ -83,10 +83,10 @@ def decode(data: bytes, offset: int, position: int) -> Record | None:
     prefix_crc = google_crc32c.value(_CRC_PREFIX.pack(position, length, synced))
     if google_crc32c.extend(prefix_crc, payload) != crc:
         return None
-    return Record(position, synced, payload)
+    return DiskRecord(position, synced, payload)
 
 
-def read_records(data: bytes, base: int) -> Iterator[Record | BadRange]:
+def read_records(data: bytes, base: int) -> Iterator[DiskRecord | BadRange]:
     """Return the records and the invalid ranges of `data`, whose first byte has position `base`."""
     offset = 0
     while True:

@@ -19,7 +19,7 @@ from penncloud.store.lsm.errors import NewerFormat, StoreDamaged, TableDamaged, 
 from penncloud.store.lsm.keys import HASH_SPACE, hash_key, pack, unpack
 from penncloud.store.lsm.manifest import Manifest, TableRef, decode_manifest
 from penncloud.store.lsm.memtable import Memtable
-from penncloud.store.lsm.record import Record
+from penncloud.store.lsm.record import DiskRecord
 from penncloud.store.lsm.recovery import Replay, TabletTail
 from penncloud.store.lsm.store import (
     LOG,
@@ -99,7 +99,7 @@ def _read_log(disk: Disk, manifest: Manifest) -> _Log:
     replay, records = Replay(manifest.tablets), 0
     for number in survey.segments:
         for item in reader.items(number):
-            if not isinstance(item, Record) or item.position >= survey.end:
+            if not isinstance(item, DiskRecord) or item.position >= survey.end:
                 continue
             if item.payload[:1] == b"D":
                 replay.read_record(item.position, item.payload[1:])

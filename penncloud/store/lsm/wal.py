@@ -42,7 +42,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.disk import AppendFile, Disk
 from penncloud.platform.errors import DiskError, DiskFailed
-from penncloud.store.lsm.record import Record, encode
+from penncloud.store.lsm.record import DiskRecord, encode
 from penncloud.store.lsm.wal_reader import (
     FORMAT_VERSION,
     HEADER,
@@ -117,7 +117,7 @@ class WriteAheadLog:
         unsynced: list[bytes] = []
         for number in survey.segments:
             for item in reader.items(number):
-                if not isinstance(item, Record) or item.payload[:1] == b"H":
+                if not isinstance(item, DiskRecord) or item.payload[:1] == b"H":
                     continue
                 if item.position >= survey.end:
                     break

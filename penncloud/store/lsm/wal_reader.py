@@ -15,7 +15,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.disk import Disk
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
-from penncloud.store.lsm.record import BadRange, Record, decode, encode, read_records
+from penncloud.store.lsm.record import BadRange, DiskRecord, decode, encode, read_records
 
 FORMAT_VERSION: Final = 1
 HEADER: Final = Struct("<cHI")
@@ -91,14 +91,14 @@ class LogReader:
     def path(self, number: int) -> str:
         return f"{self._directory}/{number:08x}.log"
 
-    def items(self, number: int) -> Iterator[Record | BadRange]:
+    def items(self, number: int) -> Iterator[DiskRecord | BadRange]:
         """Return the records and invalid ranges of a segment, up to its end if that is known."""
         data = self._disk.read(self.path(number))
         if number in self.ends:
             data = data[: self.ends[number][0]]
         for item in read_records(data, number << 32):
             yield item
-            if isinstance(item, Record) and item.payload[:1] == b"S":
+            if isinstance(item, DiskRecord) and item.payload[:1] == b"S":
                 return
 
     def survey(self, first: int) -> Survey:
@@ -162,7 +162,7 @@ class LogReader:
         reason = f"{path}: {what} (offset {start & 0xFFFFFFFF})"
         survey.damages.append(Damage(start, end, reason))
 
-    def _check_header(self, number: int, record: Record) -> None:
+    def _check_header(self, number: int, record: DiskRecord) -> None:
         if record.payload[:1] != b"H" or len(record.payload) != HEADER.size:
             raise StoreDamaged(f"{self.path(number)}: missing header")
         version = HEADER.unpack(record.payload)[1]

@@ -20,7 +20,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.configuration import RECORD, ConfigurationReport
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NodeInfo
-from penncloud.store.coordinator.records import Record
+from penncloud.store.coordinator.cluster_records import Record
 from tests.cli.people import test_accounts
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.backups import test_backups

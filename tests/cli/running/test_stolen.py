@@ -29,7 +29,7 @@ from penncloud.services.push.feature import PushFeature
 from penncloud.services.push.protocol import Keys, Subscription, new_signing_key, public_key
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator import invitations
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.table import Unavailable
 from tests.harness.memory_connector import MemoryConnector
 from tests.long import IS_LONG

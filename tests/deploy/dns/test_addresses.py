@@ -13,7 +13,7 @@ from penncloud.services.cluster.floating_address import (
     FloatingAddress,
     MachineReport,
 )
-from penncloud.store.coordinator.records import update_record
+from penncloud.store.coordinator.cluster_records import update_record
 from tests.deploy.dns.cloud import ALL, DOMAIN, HOST, CloudCase
 
 

@@ -22,7 +22,7 @@ from penncloud.services.cluster.floating_address import (
     read_placement,
 )
 from penncloud.store.client.directory import NodeInfo
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from tests.harness.memory_directory import MemoryDirectory
 
 ADDRESS = "10.0.0.50/24"
@@ -63,7 +63,7 @@ class CloudCase(SynchronousTestCase):
         )
 
     def write(self, name, value):
-        self.cloud.records[name] = Record(msgspec.json.encode(value), 1)
+        self.cloud.records[name] = ClusterRecord(msgspec.json.encode(value), 1)
 
     def report(self, machine, **fields):
         self.write(REPORT_RECORD + machine, MachineReport(ADDRESS, **fields))

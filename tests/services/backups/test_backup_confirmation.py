@@ -26,7 +26,7 @@ from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository, WrongKey, no_progress
 from penncloud.services.cloud import DECLARATIONS, Cloud
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.backups.test_backup_plan import DAY_S, storage_on
@@ -44,7 +44,7 @@ class MemoryRecords(dict):
         return self
 
     async def write_record(self, name, value, expected_version):
-        self[name] = Record(value=value)
+        self[name] = ClusterRecord(value=value)
 
 
 class ConfirmationTests(BackupTestCase):

@@ -9,7 +9,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.store.client.database_records import RecordsKey
 from penncloud.store.client.postgres_snapshot import PostgresSnapshot
 from penncloud.store.client.table_directory import TableDirectory
-from penncloud.store.coordinator.records import read_record, update_record
+from penncloud.store.coordinator.cluster_records import read_record, update_record
 from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
 from tests.processes.postgres import MISSING
 from tests.store.client.test_postgres_table import WithDatabase

@@ -46,10 +46,10 @@ from penncloud.rpc.protocol import VERSION, Calls
 from penncloud.services.cluster.machine_invitations import MachineInvitations, NotInvited
 from penncloud.store.client.directory import CoordinatorClient, NoSuchNode
 from penncloud.store.coordinator import admission_messages as messages
+from penncloud.store.coordinator.cluster_records import ReadRecords, WriteRecord
 from penncloud.store.coordinator.invitations import MAX_WRONG_PASSWORDS, RECORD, bar_machine
 from penncloud.store.coordinator.messages import ViewCluster
 from penncloud.store.coordinator.node import CoordinatorNode
-from penncloud.store.coordinator.records import ReadRecords, WriteRecord
 from tests.certificates import TestAuthority
 from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk

@@ -17,6 +17,12 @@ from penncloud.platform.environment import Environment
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity, Register, Registered, RoleName
+from penncloud.store.coordinator.cluster_records import (
+    ReadRecords,
+    RecordsRead,
+    RecordWritten,
+    WriteRecord,
+)
 from penncloud.store.coordinator.commands import SetEnabled
 from penncloud.store.coordinator.messages import (
     AddCoordinator,
@@ -31,7 +37,6 @@ from penncloud.store.coordinator.messages import (
     ViewCluster,
 )
 from penncloud.store.coordinator.node import CoordinatorNode
-from penncloud.store.coordinator.records import ReadRecords, RecordsRead, RecordWritten, WriteRecord
 from tests.certificates import TestAuthority
 from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk

@@ -18,9 +18,9 @@ from penncloud.rpc.registration import Assign, Identity, Registration
 from penncloud.store.client.directory import ClusterView, CoordinatorClient
 from penncloud.store.client.locator import TabletLocator
 from penncloud.store.coordinator import group
+from penncloud.store.coordinator.cluster_records import read_record, update_record
 from penncloud.store.coordinator.messages import Phase
 from penncloud.store.coordinator.node import CoordinatorNode
-from penncloud.store.coordinator.records import read_record, update_record
 from penncloud.store.raft.log import RaftLog
 from penncloud.store.table import Unavailable
 from tests.harness.environment import environment

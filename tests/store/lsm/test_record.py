@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.lsm.record import HEADER_BYTES, BadRange, Record, encode, read_records
+from penncloud.store.lsm.record import HEADER_BYTES, BadRange, DiskRecord, encode, read_records
 
 _BASE = 7 << 32
 
@@ -25,17 +25,17 @@ class RecordTests(SynchronousTestCase):
         data = _segment(payloads, synced=5) + bytes(zeros)
         found = list(read_records(data, _BASE))
         self.assertEqual(
-            [record.payload for record in found if isinstance(record, Record)], payloads
+            [record.payload for record in found if isinstance(record, DiskRecord)], payloads
         )
         self.assertEqual(len(found), len(payloads))
         for record in found:
-            assert isinstance(record, Record)
+            assert isinstance(record, DiskRecord)
             self.assertEqual(record.synced, 5)
 
     def test_payload_in_parts(self) -> None:
         """The parts of a payload are concatenated."""
         data = b"".join(encode([b"one", b"", b"two"], 0, 0))
-        self.assertEqual(list(read_records(data, 0)), [Record(0, 0, b"onetwo")])
+        self.assertEqual(list(read_records(data, 0)), [DiskRecord(0, 0, b"onetwo")])
 
     def test_sizes(self) -> None:
         """An empty payload is refused. A payload of 8 MiB is accepted."""
@@ -43,7 +43,7 @@ class RecordTests(SynchronousTestCase):
             encode([b""], 0, 0)
         large = bytes(8 * 1024 * 1024)
         data = b"".join(encode([large], 0, 0))
-        self.assertEqual(list(read_records(data, 0)), [Record(0, 0, large)])
+        self.assertEqual(list(read_records(data, 0)), [DiskRecord(0, 0, large)])
 
     def test_flipped_bits(self) -> None:
         """A flipped bit makes exactly one record invalid."""
@@ -58,7 +58,7 @@ class RecordTests(SynchronousTestCase):
             self.assertEqual(
                 found[hit], BadRange(_BASE + starts[hit], _BASE + starts[hit + 1]), f"bit {bit}"
             )
-            rest = [item.payload for item in found if isinstance(item, Record)]
+            rest = [item.payload for item in found if isinstance(item, DiskRecord)]
             self.assertEqual(rest, payloads[:hit] + payloads[hit + 1 :])
 
     def test_cut_at_every_byte(self) -> None:
@@ -67,7 +67,7 @@ class RecordTests(SynchronousTestCase):
         first = HEADER_BYTES + 5
         for length in range(len(data)):
             found = list(read_records(data[:length], _BASE))
-            whole = [item for item in found if isinstance(item, Record)]
+            whole = [item for item in found if isinstance(item, DiskRecord)]
             self.assertEqual(len(whole), 1 if length >= first else 0)
             self.assertEqual(len(found) - len(whole), 0 if length in (0, first) else 1)
 
@@ -88,5 +88,5 @@ class RecordTests(SynchronousTestCase):
         data = _segment([b"x" * 600, b"y" * 600, b"z"])
         hole = data[:1000] + bytes(512) + data[1512:]
         found = list(read_records(hole, _BASE))
-        self.assertIsInstance(found[0], Record)
+        self.assertIsInstance(found[0], DiskRecord)
         self.assertIsInstance(found[1], BadRange)

@@ -18,7 +18,7 @@ from penncloud.store.lsm.entry import (
 from penncloud.store.lsm.errors import StoreDamaged
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.manifest import TabletState
-from penncloud.store.lsm.record import Record, read_records
+from penncloud.store.lsm.record import DiskRecord, read_records
 from penncloud.store.lsm.recovery import Replay, TabletTail
 from penncloud.store.lsm.store import LOG, TABLES
 from penncloud.store.lsm.wal import Damage
@@ -51,7 +51,7 @@ class LogDamageTests(SynchronousTestCase):
                 continue
             base = int(name[:8], 16) << 32
             for record in read_records(machine.disk.read(f"{LOG}/{name}"), base):
-                assert isinstance(record, Record)
+                assert isinstance(record, DiskRecord)
                 tablet = 0
                 if record.payload[:1] == b"D":
                     (entry,) = decode_entries(record.payload[1:])

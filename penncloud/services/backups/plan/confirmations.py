@@ -21,7 +21,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.permission import Permission, endpoint_of
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan
-from penncloud.store.coordinator.records import Records, read_record, update_record
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
 
 RECORD: Final = "confirmed-backup-plan"
 # The errors of a group of coordinators with one of 0.3, which has no records.
@@ -36,7 +36,7 @@ class Confirmations:
     """
 
     plans: BackupPlans
-    records: Records
+    records: ClusterRecords
     can_hide: Callable[[StoredPlan], Awaitable[bool]]
 
     async def permission(self) -> Permission | None:

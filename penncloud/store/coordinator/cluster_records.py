@@ -1,4 +1,4 @@
-"""Records: a few small named values in the coordinators' replicated state.
+"""Cluster records: a few small named values in the coordinators' replicated state.
 
 They hold what admits a machine or configures a server. The table cannot hold that, because every frontend
 can write it. Only administrators and coordinators write records. Other servers read only the records whose
@@ -16,7 +16,7 @@ from typing import Final, Protocol
 import msgspec
 
 from penncloud.rpc.errors import CallFailed
-from penncloud.store.coordinator.state import Record
+from penncloud.store.coordinator.state import ClusterRecord
 from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
 
 PUBLIC: Final = "public/"
@@ -34,7 +34,7 @@ class ReadRecords(msgspec.Struct, tag="read-records", frozen=True):
 
 
 class RecordsRead(msgspec.Struct, frozen=True):
-    records: dict[str, Record]
+    records: dict[str, ClusterRecord]
 
 
 class WriteRecord(msgspec.Struct, tag="write-record", frozen=True):
@@ -54,12 +54,12 @@ class RecordWritten(msgspec.Struct, frozen=True):
 
 
 class RecordReader(Protocol):
-    async def read_records(self, prefix: str) -> dict[str, Record]:
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
         """Return the records whose name starts with `prefix`, by name."""
         ...
 
 
-class Records(RecordReader, Protocol):
+class ClusterRecords(RecordReader, Protocol):
     """Linearizable access to the records, at the coordinators or in PostgreSQL."""
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
@@ -77,12 +77,14 @@ def check_size(name: str, value: bytes) -> None:
         raise CallFailed("TOO_LARGE", text)
 
 
-async def read_record(records: RecordReader, name: str) -> Record:
+async def read_record(records: RecordReader, name: str) -> ClusterRecord:
     """Return one record. A missing one is empty and has version 0."""
-    return (await records.read_records(name)).get(name, Record())
+    return (await records.read_records(name)).get(name, ClusterRecord())
 
 
-async def update_record(records: Records, name: str, change: Callable[[bytes], bytes]) -> bytes:
+async def update_record(
+    records: ClusterRecords, name: str, change: Callable[[bytes], bytes]
+) -> bytes:
     """Replace the value of a record by `change(value)` atomically, and return the new value.
 
     `change` may be called several times, and may raise to change nothing. Raises as `write_record`.
