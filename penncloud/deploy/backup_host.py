@@ -147,7 +147,10 @@ class BackupHost:
 
 @frozen
 class _FileRecords:
-    """Stands for the `ClusterRecords` on a host without their key. It takes whole names, and has no versions."""
+    """Stands for the `ClusterRecords` on a host without their key.
+
+    It takes whole names, and has no versions.
+    """
 
     directory: Path
 

@@ -148,7 +148,7 @@ class Common:
             self.people,
             self.ways_in,
             self.revocations,
-            RowCache("accounts", table, MAX_KEPT_BYTES, environment.now),
+            RowCache("user_details", table, MAX_KEPT_BYTES, environment.now),
         )
         owners = partial(next_owners, table)
         migrator = Migrator(table, environment.now, self.jobs, self.migrations, owners, directory)

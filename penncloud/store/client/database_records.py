@@ -102,7 +102,7 @@ class RecordsKey:
 
 @frozen
 class DatabaseRecords:
-    """Implements `Records`. Without the key, it only reads public records, and cannot verify them."""
+    """Implements `ClusterRecords`. Without the key, it only reads public records, and cannot verify them."""
 
     _environment: Environment
     _cells: RecordCells

@@ -140,7 +140,10 @@ class TableRegistration:
 
 @define
 class TableDirectory:
-    """Implements `ServerDirectory`, and with the `key` also `Records`. It starts and stops the table, too."""
+    """Implements `ServerDirectory`, and with the `key` also `ClusterRecords`.
+
+    It starts and stops the table, too.
+    """
 
     log = Logger()
 

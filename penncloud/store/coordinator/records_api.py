@@ -1,4 +1,4 @@
-"""The coordinator's side of `records`."""
+"""The coordinator's side of `cluster_records`."""
 
 from __future__ import annotations
 

@@ -54,7 +54,7 @@ class SplitRecord(msgspec.Struct, frozen=True):
 
 
 class ClusterRecord(msgspec.Struct, frozen=True):
-    """A named value, see `records`. No version is used twice, also after a deletion."""
+    """A named value, see `cluster_records`. No version is used twice, also after a deletion."""
 
     value: bytes = b""
     version: int = 0

@@ -20,7 +20,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.configuration import RECORD, ConfigurationReport
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NodeInfo
-from penncloud.store.coordinator.cluster_records import Record
+from penncloud.store.coordinator.cluster_records import ClusterRecord
 from tests.cli.people import test_accounts
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.backups import test_backups
@@ -88,7 +88,7 @@ class SettingsTests(test_accounts.CommandCase):
 
         class Coordinators(MemoryDirectory, CoordinatorClient):
             async def read_records(self, name):
-                return {name: Record(encode(reports.pop(0) if name == RECORD else {}))}
+                return {name: ClusterRecord(encode(reports.pop(0) if name == RECORD else {}))}
 
             async def view(self):
                 return ClusterView(views.pop(0), [], [])
