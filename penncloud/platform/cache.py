@@ -9,7 +9,7 @@ import os
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Hashable
 from functools import lru_cache
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, Generic, ParamSpec, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ _PARTS: Final = 256
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
-_F = TypeVar("_F", bound=Callable[..., Any])
+_P = ParamSpec("_P")
 
 
 class Usage(Struct):
@@ -136,13 +136,19 @@ class Cache(Generic[_K, _V]):
         self.size_bytes = 0
 
 
-def memoized(max_entries: int) -> Callable[[_F], _F]:
+class Memoized(Protocol[_P, _V]):
+    __wrapped__: Callable[_P, _V]
+
+    def __call__(self, *args: _P.args, **kwargs: _P.kwargs) -> _V: ...
+
+
+def memoized(max_entries: int) -> Callable[[Callable[_P, _V]], Memoized[_P, _V]]:
     """Like `functools.lru_cache`, for a function that lives as long as the process."""
 
-    def decorate(function: _F) -> _F:
+    def decorate(function: Callable[_P, _V]) -> Memoized[_P, _V]:
         cached = lru_cache(max_entries)(function)
         _functions.append(cached)
-        return cast(_F, cached)
+        return cast("Memoized[_P, _V]", cached)
 
     return decorate
 

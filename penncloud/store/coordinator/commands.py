@@ -200,7 +200,7 @@ class ForcePrimary(msgspec.Struct, tag="force-primary", frozen=True):
 
 
 class SetRecord(msgspec.Struct, tag="set-record", frozen=True):
-    """Set a record, or delete it if `value` is empty, if its version is `expected_version`. See `cluster_records`."""
+    """Set a cluster record, or delete it if `value` is empty, if its version is `expected_version`."""
 
     at: float
     name: str

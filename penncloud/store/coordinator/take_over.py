@@ -24,7 +24,10 @@ _JUMP: Final = 1000
 
 
 class StoredCoordinator:
-    """The state of a coordinator with all entries of its log, committed or not. Implements `ClusterRecords`."""
+    """The state of a coordinator with all entries of its log, committed or not.
+
+    Implements `ClusterRecords`.
+    """
 
     def __init__(self, stored: PersistentState) -> None:
         self._stored = stored
