@@ -2,6 +2,7 @@
 
 - `declarations`: what a feature declares. Start there
 - `records`, `rights`, `blobs`, `idempotency`, `locks`, `read_ahead`: storing data, and access to it
+- `follower`: keeping something in memory up to date
 - `jobs`, `migrations`: work in the background
 - `audit`, `notifications`, `findings`: telling people what has happened
 - `search`, `search_results`, `text_index`: the search in all features

@@ -15,9 +15,10 @@ from attrs import frozen
 from msgspec import Struct
 
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.records import ReadOnlyRow
+from penncloud.services.base.records import LogExpired, ReadOnlyRow
 from penncloud.services.chat.model import (
     ANY_CHANGES,
+    CHANGE_LOG,
     CHANGES,
     COUNT,
     FLOOR,
@@ -138,13 +139,14 @@ class History:
         if match is None:
             return await self._reset()
         last_message, last_change = match[1], int(match[2], 16)
-        later, logged = MESSAGES.after(last_message), CHANGES.after(last_change)
-        loaded = await self._row.load(
-            (FLOOR, COUNT, INFO, REMOVALS), [later.first(_MAX_CHANGES), logged.first(_MAX_CHANGES)]
-        )
-        if loaded[FLOOR].value_or(0) > last_change:
+        later, cells = MESSAGES.after(last_message), (COUNT, INFO, REMOVALS)
+        try:
+            log, loaded = await CHANGE_LOG.read_with(
+                self._row, last_change, _MAX_CHANGES, cells, [later.first(_MAX_CHANGES)]
+            )
+        except LogExpired:
             return await self._reset()
-        posts, log = loaded.page(later), loaded.page(logged)
+        posts = loaded.page(later)
         # The pages can be newer than the single cells. A post changes the counter, so that tells.
         is_stamped = not log and all(each.version <= loaded[COUNT].version for each in posts)
         new = {each.id: each for each in posts.values()}

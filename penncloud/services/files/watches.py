@@ -20,15 +20,13 @@ from collections.abc import Iterable, Mapping
 from typing import Final, Protocol
 
 from twisted.internet.defer import Deferred
-from twisted.internet.interfaces import IDelayedCall
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
+from twisted.python.failure import Failure
 
-from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import TaskPool, both
-from penncloud.services.base.records import Row
+from penncloud.services.base.follower import DueRead, Follower
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.service import Files
@@ -64,7 +62,7 @@ class HomeWatches:
 
     def __init__(self, files: Files, max_owners: int = MAX_OWNERS) -> None:
         self._trees = trees = files.trees
-        self._queue = _ReadQueue(trees.environment)
+        self._queue = _ReadQueue(trees)
         self._owners = _Owners(trees, self._queue, max_owners)
         self._users: dict[str, _User] = {}
 
@@ -89,13 +87,24 @@ class HomeWatches:
 class _ReadQueue:
     """Runs a few reads at a time and gives way between them, since one change can concern all users."""
 
-    def __init__(self, environment: Environment) -> None:
-        self._environment = environment
+    def __init__(self, trees: Trees) -> None:
+        self._table = trees.table
+        self._environment = trees.environment
         self._pool = TaskPool(_READS_AT_ONCE)
-        self._waiting: deque[_Watcher] = deque()
+        self._waiting: deque[DueRead] = deque()
 
-    def add(self, watcher: _Watcher) -> None:
-        self._waiting.append(watcher)
+    def follower(self, watched: _User | _Owner, interval_s: float) -> Follower:
+        def failed(failure: Failure) -> None:
+            _log.failure("cannot watch files", failure)
+            watched.fail()
+
+        clock = self._environment.reactor
+        return Follower(
+            self._table, clock, watched.read, interval_s, failed=failed, start=self._add
+        )
+
+    def _add(self, read: DueRead) -> None:
+        self._waiting.append(read)
         if len(self._waiting) == 1:
             Deferred.fromCoroutine(self._run())
 
@@ -105,72 +114,11 @@ class _ReadQueue:
         pace = Pace(self._environment)
         while self._waiting:
             await pace.step()
-            await self._pool.start(self._waiting[0].refresh)
+            await self._pool.start(self._waiting[0])
             self._waiting.popleft()
 
 
-class _Watcher:
-    """Calls `read` after changes of some rows, with a pause between calls, and again during an outage."""
-
-    interval_s: float
-
-    def __init__(self, trees: Trees, queue: _ReadQueue, rows: Iterable[Row]) -> None:
-        self._trees = trees
-        self._queue = queue
-        self._clock = trees.environment.reactor
-        self._is_stopped = self._is_reading = False
-        self._earliest_s, self._due_s = 0.0, math.inf
-        self._timer: IDelayedCall | None = None
-        self._watches = [row.watch(lambda _: self.read_soon()) for row in rows]
-
-    async def read(self) -> None:
-        raise NotImplementedError
-
-    def fail(self) -> None:
-        raise NotImplementedError
-
-    def read_soon(self, delay_s: float = 0.0) -> None:
-        due_s = self._clock.seconds() + delay_s
-        if due_s < self._due_s:
-            self._due_s = due_s
-            self._schedule()
-
-    def stop(self) -> None:
-        self._is_stopped = True
-        self._schedule()
-        for watch in self._watches:
-            watch.stop()
-
-    async def refresh(self) -> None:
-        if self._is_stopped:
-            return
-        self._earliest_s, self._due_s = self._clock.seconds() + self.interval_s, math.inf
-        try:
-            await self.read()
-        except Exception as error:  # noqa: BLE001 - nobody waits for this read
-            if isinstance(error, PennCloudError) and error.retryable:
-                self.read_soon()
-            else:
-                _log.failure("cannot watch files")
-                self.fail()
-        self._is_reading = False
-        self._schedule()
-
-    def _schedule(self) -> None:
-        if self._timer is not None and self._timer.active():
-            self._timer.cancel()
-        if self._due_s < math.inf and not self._is_reading and not self._is_stopped:
-            wait_s = max(self._due_s, self._earliest_s) - self._clock.seconds()
-            self._timer = self._clock.callLater(max(0.0, wait_s), self._enqueue)
-
-    def _enqueue(self) -> None:
-        self._is_reading = True
-        self._queue.add(self)
-
-
-class _User(_Watcher):
-    interval_s = USER_INTERVAL_S
-
+class _User:
     def __init__(self, trees: Trees, queue: _ReadQueue, owners: _Owners, name: str) -> None:
         self.listeners: dict[Listener, None] = {}
         self.view: object = None
@@ -182,17 +130,19 @@ class _User(_Watcher):
         self._outdated: set[str] = set()
         self._causes: dict[str, set[str]] = {}  # the owner and the grantees, by the id of an entry
         self._must_tell = False
-        super().__init__(trees, queue, [FILE_ROWS.open(trees.table, name)])
+        self._trees = trees
+        self._follower = queue.follower(self, USER_INTERVAL_S)
+        self._follower.watch([FILE_ROWS.row(name)])
 
     def share_changed(self, entry_id: str, causes: Iterable[str] = ()) -> None:
         self._must_tell |= any(each in self._causes.get(entry_id, ()) for each in causes)
         self._outdated.add(entry_id)
-        self.read_soon()
+        self._follower.read_soon()
 
     async def read(self) -> None:
         own = self._places.own
         root, mounts = await both(own.root(), own.mounts())
-        if self._is_stopped:
+        if self._follower.is_stopped:
             return
         # Before the shares are read, so that no change falls in between.
         self._follow(mounts)
@@ -215,7 +165,7 @@ class _User(_Watcher):
             listener.watch_failed()
 
     def stop(self) -> None:
-        super().stop()
+        self._follower.stop()
         self._follow({})
 
     def _follow(self, mounts: Mapping[str, str]) -> None:
@@ -244,12 +194,11 @@ class _User(_Watcher):
                 self._causes[each] = {unknown[each], *(x.grantee for x in place.access.grants)}
         self._causes = {x: self._causes[x] for x in self._shares}
         # An expiry changes no row.
-        self.read_soon(min((until for _, until in self._shares.values()), default=math.inf) - now())
+        expiry = min((until for _, until in self._shares.values()), default=math.inf)
+        self._follower.read_soon(expiry - now())
 
 
-class _Owner(_Watcher):
-    interval_s = _OWNER_INTERVAL_S
-
+class _Owner:
     def __init__(self, trees: Trees, queue: _ReadQueue, name: str) -> None:
         self.recipients: dict[str, dict[_User, None]] = {}  # by the id of an entry
         self._name = name
@@ -257,7 +206,9 @@ class _Owner(_Watcher):
         # By id: the entry, and the versions of its causes by the name of the owner or of a grantee.
         self._states: dict[str, tuple[object, dict[str, object]]] = {}
         self._paths: dict[str, tuple[object, dict[str, int]]] = {}  # see `_read_paths`
-        super().__init__(trees, queue, [x.open(trees.table, name) for x in (FILE_ROWS, USER_ROWS)])
+        self._trees = trees
+        self.follower = queue.follower(self, _OWNER_INTERVAL_S)
+        self.follower.watch([FILE_ROWS.row(name), USER_ROWS.row(name)])
 
     async def read(self) -> None:
         trees, entry_ids, before = self._trees, list(self.recipients), self._states
@@ -271,7 +222,7 @@ class _Owner(_Watcher):
 
     def groups_changed(self) -> None:
         if self._has_groups:
-            self.read_soon()
+            self.follower.read_soon()
         for entry_id in self.recipients:
             self._tell(entry_id, [])
 
@@ -349,7 +300,7 @@ class _Owners:
         owner = self._owners[name]
         if entry_id not in owner.recipients:
             owner.recipients[entry_id] = {}
-            owner.read_soon()
+            owner.follower.read_soon()
         owner.recipients[entry_id][user] = None
 
     def remove(self, name: str, entry_id: str, user: _User) -> None:
@@ -358,7 +309,7 @@ class _Owners:
         if not recipients[entry_id]:
             del recipients[entry_id]
         if not recipients:
-            self._owners.pop(name).stop()
+            self._owners.pop(name).follower.stop()
         if not self._owners:
             for watch in self._watches:
                 watch.stop()

@@ -12,7 +12,7 @@ from attrs import field, frozen
 from penncloud.platform.i18n import Locale, reader_locale, speaking
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
-from penncloud.services.chat.channels.unread import Follower, UnreadCounts
+from penncloud.services.chat.channels.unread import UnreadCounts, UserCounts
 from penncloud.services.chat.history import Changes, History
 from penncloud.services.chat.model import Channel, NoSuchChannel, is_channel_id
 from penncloud.services.chat.posting.typists import TYPING_ROWS
@@ -124,14 +124,14 @@ class _ListFeed(SelfWatchingFeed, FullyStampedFeed):
 
     unread: UnreadCounts
     user: str
-    followers: dict[str, Follower] = field(eq=False)  # of this process, by their users
+    by_user: dict[str, UserCounts] = field(eq=False)  # of this process
 
     def start(self, changed: Callable[[], None]) -> Callable[[], None]:
-        self.followers[self.user] = self.unread.follow(self.user, changed)
-        return lambda: self.followers.pop(self.user).stop()
+        self.by_user[self.user] = self.unread.follow(self.user, changed)
+        return lambda: self.by_user.pop(self.user).stop()
 
     async def read(self, cursor: str, version: int) -> Batch:
-        counts = self.followers[self.user].counts
+        counts = self.by_user[self.user].counts
         if counts is None:
             return Batch([])
         channels = {channel: {"unread": unread} for channel, unread in counts.unread.items()}
@@ -143,10 +143,10 @@ class _ListFeed(SelfWatchingFeed, FullyStampedFeed):
 @frozen
 class _ListTopic:
     unread: UnreadCounts
-    followers: dict[str, Follower] = field(factory=dict)
+    by_user: dict[str, UserCounts] = field(factory=dict)
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
-        return None if parameter else _ListFeed(self.unread, session.name, self.followers)
+        return None if parameter else _ListFeed(self.unread, session.name, self.by_user)
 
 
 class _Routes(Pages):

@@ -140,6 +140,15 @@ class RecordTests(TestCase):
     def test_column_cannot_be_declared_twice(self):
         self.assertRaises(ValueError, ROWS.column, "title", COUNTER, "")
 
+    async def test_gap_in_a_consecutive_log_makes_a_follower_start_over(self):
+        log = ChangeLog(LOG.entries, is_consecutive=True)
+        await self.row.mutate([TITLE.put("t"), *(log.entries[x].put("x") for x in (2, 4, 5))])
+        page, loaded = await log.read_with(self.row, 3, 10, [TITLE])
+        self.assertEqual((page.keys(), loaded[TITLE].value), ([4, 5], "t"))
+        for position in (0, 1, 2):
+            with self.assertRaises(LogExpired):
+                await log.read(self.row, position, 10)
+
     async def test_follower_gets_each_later_entry_or_has_to_start_over(self):
         await self.row.mutate([LOG.entries.append("a")])
         position = await LOG.position(self.row)

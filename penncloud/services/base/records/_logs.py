@@ -1,21 +1,21 @@
 """Following the changes of a row.
 
 A mutation appends an entry to a log in the row that it changes, so the log misses nothing. A follower keeps
-its *position*, the number of the last entry that it knows, and reads on from there. `Row.watch` only tells
+its *position*, the number of the last entry that it knows, and reads on from there. A `Follower` tells
 it when to do so. Old entries are deleted; a follower who has not seen them has to start over.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.records._columns import Column, Columns, Record
-from penncloud.services.base.records._rows import ReadOnlyRow, Records
-from penncloud.store.table import PAGE_CELLS, SubOperation
+from penncloud.services.base.records._rows import Loaded, ReadOnlyRow, Records
+from penncloud.store.table import PAGE_CELLS, Range, SubOperation
 
 _V = TypeVar("_V")
 
@@ -30,10 +30,14 @@ class LogExpired(PennCloudError):
 
 @frozen
 class ChangeLog(Generic[_V]):
-    """A log. `floor` has the number of the last deleted entry, unless the feature knows that otherwise."""
+    """A log. `floor` has the number of the last deleted entry, unless the feature knows that otherwise.
+
+    If the log `is_consecutive`, a counter numbers its entries, and a gap shows that some are deleted.
+    """
 
     entries: Columns[int, _V]
     floor: Column[int] | None = None
+    is_consecutive: bool = False
 
     async def position(self, row: ReadOnlyRow) -> int:
         """Return the position of a follower who is about to read the present state."""
@@ -44,11 +48,26 @@ class ChangeLog(Generic[_V]):
 
     async def read(self, row: ReadOnlyRow, position: int, limit: int) -> Records[int, _V]:
         """Return a page of the entries after a position, with one request. Raises LogExpired."""
+        return (await self.read_with(row, position, limit))[0]
+
+    async def read_with(
+        self,
+        row: ReadOnlyRow,
+        position: int,
+        limit: int,
+        columns: Sequence[Column[Any]] = (),
+        ranges: Sequence[Range] = (),
+    ) -> tuple[Records[int, _V], Loaded]:
+        """Like `read`, and `Row.load` other cells with the same request."""
         span = self.entries.after(position)
-        loaded = await row.load([self.floor] if self.floor else [], [span.first(limit)])
+        columns = [self.floor, *columns] if self.floor else columns
+        loaded = await row.load(columns, [span.first(limit), *ranges])
         if self.floor is not None and (floor := loaded[self.floor].value_or(0)) > position:
             raise LogExpired(floor)
-        return loaded.page(span)
+        page = loaded.page(span)
+        if self.is_consecutive and page and (floor := page[-1].key - len(page)) > position:
+            raise LogExpired(floor)
+        return page, loaded
 
     async def follow(
         self, row: ReadOnlyRow, position: int, page_size: int = PAGE_CELLS

@@ -4,22 +4,21 @@ A process watches each channel once, and reads its counter once after a change. 
 difference to the user's position, so a message costs no read per member. Memberships are checked again only
 when the settings of a channel change, or somebody leaves it.
 
-New counts are told in *rounds*: the changed channels are read together, and then their followers count. The
-pause after a round grows with its followers, so the work has a bound however many messages are written.
+New counts are told in *rounds*: the changed channels are read together, and then their users count. The
+pause after a round grows with its users, so the work has a bound however many messages are written.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from typing import Any, Final
 
 from msgspec import Struct
-from twisted.internet.defer import Deferred
-from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.follower import Follower
 from penncloud.services.base.rights import SYSTEM, Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.lists import LIST_ROWS, Entry, Listed, Lists
@@ -29,15 +28,14 @@ from penncloud.store.table import StorageFailed, Table, Unavailable
 
 # The least time between two rounds, and between two reads of a user's list.
 INTERVAL_S: Final = 1.0
-# After a round with more followers, the pause is longer.
+# After a round with more users, the pause is longer.
 _UPDATES_PER_SECOND: Final = 200
 # A round waits so long for the reads of further channels.
 _COLLECT_S: Final = 0.05
 # A round takes small steps, so that it does not delay messages.
-_STEP_FOLLOWERS: Final = 20
+_STEP_USERS: Final = 20
 _STEP_S: Final = 0.02
-_RETRY_S: Final = 1.0
-_log = Logger()
+_TEMPORARY: Final = (Unavailable, StorageFailed)
 
 
 class Counts(Struct, frozen=True):
@@ -47,54 +45,9 @@ class Counts(Struct, frozen=True):
     version: str
 
 
-class _Refresher:
-    """Runs a function after each request, once at a time, and again if the store is unavailable."""
-
-    def __init__(self, reactor: Any, refresh: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        self._reactor = reactor
-        self._refresh = refresh
-        self._timer: Any = None
-        self._is_requested = self._is_running = self._is_stopped = False
-
-    def request(self, delay_s: float = 0.0) -> None:
-        """Run after at most this delay, or after the present run."""
-        self._is_requested = True
-        if self._is_running or self._is_stopped:
-            return
-        if self._timer is not None and self._timer.active():
-            if self._timer.getTime() <= self._reactor.seconds() + delay_s:
-                return
-            # `reset` would search all timers of the reactor.
-            self._timer.cancel()
-        self._timer = self._reactor.callLater(delay_s, self._start)
-
-    @property
-    def is_waiting(self) -> bool:
-        return self._is_requested
-
-    @property
-    def is_idle(self) -> bool:
-        return not (self._is_requested or self._is_running or self._is_stopped)
-
-    def _start(self) -> None:
-        Deferred.fromCoroutine(self._run())
-
-    def stop(self) -> None:
-        self._is_stopped = True
-        if self._timer is not None and self._timer.active():
-            self._timer.cancel()
-
-    async def _run(self) -> None:
-        self._is_requested, self._is_running = False, True
-        try:
-            await self._refresh()
-        except (Unavailable, StorageFailed) as error:
-            _log.warn("cannot read unread counts: {error}", error=str(error))
-            self._is_requested = True
-        finally:
-            self._is_running = False
-        if self._is_requested:
-            self.request(_RETRY_S)
+def _request(follower: Follower, delay_s: float = 0.0) -> None:
+    """Request a read. A busy row must not be read without a pause."""
+    follower.read_soon(INTERVAL_S if follower.is_reading else delay_s)
 
 
 class _Head:
@@ -106,19 +59,15 @@ class _Head:
         self._id = channel_id
         self._row = channel_row(unread.table, channel_id)
         self.count = 0
-        self.access: Access[Read] | None = None  # Each follower checks its own membership.
+        self.access: Access[Read] | None = None  # Memberships are checked per user.
         self.stamp: tuple[int, ...] = ()
-        self.followers: dict[Follower, None] = {}
-        self._refresher = _Refresher(environment.reactor, self._read)
-        self._watch = self._row.watch(self._notice)
+        self.users: dict[UserCounts, None] = {}
+        self.follower = Follower(self._table, environment.reactor, self._read, temporary=_TEMPORARY)
+        self.follower.watch([self._row.name], self._notice)
 
     def _notice(self, version: int) -> None:
-        if not self._refresher.is_waiting:
-            self._refresher.request(self._unread.rounds.wait_s if self.stamp else 0.0)
-
-    def stop(self) -> None:
-        self._watch.stop()
-        self._refresher.stop()
+        if not self.follower.is_requested:
+            _request(self.follower, self._unread.rounds.wait_s if self.stamp else 0.0)
 
     async def _read(self) -> None:
         info, removals, counter = await self._row.read_many((INFO, REMOVALS, COUNT))
@@ -131,22 +80,22 @@ class _Head:
             unchecked_access(self._table, channel, SYSTEM, count=count) if channel else None
         )
         if is_first:
-            for follower in list(self.followers):
-                follower.update()
+            for user in list(self.users):
+                user.update()
         elif has_changed:
-            self._unread.rounds.add(self.followers)
+            self._unread.rounds.add(self.users)
         else:
             # An entry in a list is written before the membership, which changes no stamp.
-            self._unread.rounds.add({x: None for x in self.followers if not x.is_member(self._id)})
+            self._unread.rounds.add({x: None for x in self.users if not x.is_member(self._id)})
 
 
 class _Rounds:
-    """Updates the followers whose channels have changed."""
+    """Updates the users whose channels have changed."""
 
     def __init__(self, reactor: Any) -> None:
         self._reactor = reactor
-        self._present: dict[Follower, None] = {}
-        self._next: dict[Follower, None] = {}
+        self._present: dict[UserCounts, None] = {}
+        self._next: dict[UserCounts, None] = {}
         self._next_at_s = 0.0
         self._timer: Any = None
 
@@ -155,13 +104,13 @@ class _Rounds:
         """The time until channels are read for the next round."""
         return max(0.0, self._next_at_s - float(self._reactor.seconds()))
 
-    def add(self, followers: dict[Follower, None]) -> None:
-        self._next |= followers
+    def add(self, users: dict[UserCounts, None]) -> None:
+        self._next |= users
         self._plan()
 
-    def remove(self, follower: Follower) -> None:
-        self._present.pop(follower, None)
-        self._next.pop(follower, None)
+    def remove(self, user: UserCounts) -> None:
+        self._present.pop(user, None)
+        self._next.pop(user, None)
         if self._timer is not None and not (self._present or self._next):
             self._timer.cancel()
             self._timer = None
@@ -177,13 +126,13 @@ class _Rounds:
             self._present, self._next = self._next, {}
             pause_s = max(INTERVAL_S, len(self._present) / _UPDATES_PER_SECOND)
             self._next_at_s = self._reactor.seconds() + pause_s - _COLLECT_S
-        count = min(_STEP_FOLLOWERS, len(self._present))
-        for follower in [self._present.popitem()[0] for _ in range(count)]:
-            follower.update()
+        count = min(_STEP_USERS, len(self._present))
+        for user in [self._present.popitem()[0] for _ in range(count)]:
+            user.update()
         self._plan()
 
 
-class Follower:
+class UserCounts:
     """The counts of one user. `counts` is None until they are known."""
 
     def __init__(
@@ -198,20 +147,22 @@ class Follower:
         self._heads: dict[str, _Head] = {}
         # The stamp of each channel at which the user was found to be a member.
         self._checked: dict[str, tuple[int, ...]] = {}
-        self._is_list_current = self._is_stopped = False
+        self._is_list_current = False
         self._listed_at_s = -INTERVAL_S
-        self._refresher = _Refresher(self._clock, self._refresh)
-        self._watch = LIST_ROWS.open(unread.table, user).watch(self._list_changed)
+        self._follower = Follower(unread.table, self._clock, self._refresh, temporary=_TEMPORARY)
+        self._follower.watch([LIST_ROWS.row(user)], self._list_changed)
 
     def is_member(self, channel_id: str) -> bool:
         return channel_id in self._checked
 
     def update(self) -> None:
         """Count again because of a change in a channel."""
-        if self._refresher.is_idle and (counts := self._grown()) is not None:
+        follower = self._follower
+        is_idle = not (follower.is_requested or follower.is_reading or follower.is_stopped)
+        if is_idle and (counts := self._grown()) is not None:
             self._tell(counts)
         else:
-            self._refresher.request()
+            _request(follower)
 
     def _grown(self) -> Counts | None:
         """Return the present counts, or None if more than their numbers may have changed."""
@@ -234,15 +185,13 @@ class Follower:
             self._changed()
 
     def stop(self) -> None:
-        self._is_stopped = True
         self._unread.rounds.remove(self)
-        self._watch.stop()
-        self._refresher.stop()
+        self._follower.stop()
         self._follow({})
 
     def _list_changed(self, version: int) -> None:
         self._is_list_current = False
-        self._refresher.request(max(0.0, self._listed_at_s + INTERVAL_S - self._clock.seconds()))
+        _request(self._follower, max(0.0, self._listed_at_s + INTERVAL_S - self._clock.seconds()))
 
     def _follow(self, entries: dict[str, Entry]) -> None:
         for channel_id in self._heads.keys() - entries.keys():
@@ -262,7 +211,7 @@ class Follower:
             except BaseException:
                 self._is_list_current = False
                 raise
-            if self._is_stopped:
+            if self._follower.is_stopped:
                 return
             self._follow(entries)
         if not all(head.stamp for head in self._heads.values()):
@@ -275,7 +224,7 @@ class Follower:
         is_checked = all(
             self._heads[x].stamp == stamp for x, stamp in self._checked.items() if x in self._heads
         )
-        if is_checked and not self._is_stopped:
+        if is_checked and not self._follower.is_stopped:
             self._tell(self._count())
 
     async def _check(self, channel_id: str, stamp: tuple[int, ...]) -> None:
@@ -298,7 +247,7 @@ class Follower:
 
 
 class UnreadCounts:
-    """The channels that this process watches for its followers."""
+    """The channels that this process watches for its users."""
 
     def __init__(self, table: Table, environment: Environment, lists: Lists) -> None:
         self.table = table
@@ -307,18 +256,18 @@ class UnreadCounts:
         self._environment = environment
         self._heads: dict[str, _Head] = {}
 
-    def follow(self, user: str, changed: Callable[[], None]) -> Follower:
-        """Call `changed` whenever the counts of a user are new, until the follower is stopped."""
-        return Follower(self, user, changed, self._environment)
+    def follow(self, user: str, changed: Callable[[], None]) -> UserCounts:
+        """Call `changed` whenever the counts of a user are new, until the result is stopped."""
+        return UserCounts(self, user, changed, self._environment)
 
-    def attach(self, channel_id: str, follower: Follower) -> _Head:
+    def attach(self, channel_id: str, user: UserCounts) -> _Head:
         if channel_id not in self._heads:
             self._heads[channel_id] = _Head(self, self._environment, channel_id)
-        self._heads[channel_id].followers[follower] = None
+        self._heads[channel_id].users[user] = None
         return self._heads[channel_id]
 
-    def detach(self, channel_id: str, follower: Follower) -> None:
+    def detach(self, channel_id: str, user: UserCounts) -> None:
         head = self._heads[channel_id]
-        del head.followers[follower]
-        if not head.followers:
-            self._heads.pop(channel_id).stop()
+        del head.users[user]
+        if not head.users:
+            self._heads.pop(channel_id).follower.stop()

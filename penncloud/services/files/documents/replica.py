@@ -12,7 +12,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import Column, Loaded, Range, Row
+from penncloud.services.base.records import ChangeLog, Column, Loaded, LogExpired, Range, Row
 from penncloud.services.files.documents.rows import HEAD, LAST, LOG, Change, Head, read_snapshot
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.documents.updates import EMPTY_UPDATE, inserting_client
@@ -25,6 +25,7 @@ MAX_OVERHEAD_BYTES: Final = 256 * 1024
 MAX_CPU_S: Final = 3.0
 # A snapshot is loaded with one call of the library, which cannot give way.
 _MAX_LOAD_S: Final = 0.5
+_CHANGE_LOG: Final = ChangeLog(LOG, is_consecutive=True)
 
 
 class NoSuchDocument(NoSuchEntry):
@@ -119,16 +120,18 @@ class Replica:
         """Read what has changed, and other cells with the same request. Raises Conflict, NoSuchDocument."""
         self.reads += 1
         while True:
-            span = LOG.after(self.position)
-            loaded = await self.row.load([HEAD, *columns], [span.first(PAGE_CELLS), *ranges])
-            head, page = loaded[HEAD].value, loaded.page(span)
+            try:
+                page, loaded = await _CHANGE_LOG.read_with(
+                    self.row, self.position, PAGE_CELLS, [HEAD, *columns], ranges
+                )
+            except LogExpired as error:
+                raise Conflict(0, None) from error
+            head = loaded[HEAD].value
             if head is None:
                 raise NoSuchDocument
             if head.generation != self.head.generation:
                 raise Conflict(0, None)
             async for entry in paced(self._environment, page):
-                if entry.key != self.position + 1:
-                    raise Conflict(0, None)
                 changes = paced(self._environment, entry.value)
                 self._add([await self._apply(change) async for change in changes])
             if not page.more:

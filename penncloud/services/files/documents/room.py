@@ -8,7 +8,7 @@ message. Whatever it stores or sends has arrived before the check.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
@@ -18,7 +18,8 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.long_work import paced
-from penncloud.services.base.records import Loaded, Row
+from penncloud.services.base.follower import Follower
+from penncloud.services.base.records import Loaded
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents import messages
@@ -37,7 +38,7 @@ from penncloud.services.files.documents.shared_text import TextSpoiled
 from penncloud.services.files.documents.time_shares import TimeShares
 from penncloud.services.files.documents.updates import BadUpdate
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
-from penncloud.store.table import Conflict, Subscription
+from penncloud.store.table import Conflict
 
 # The shortest and the longest time from the beginning of a round to that of the next.
 ROUND_S: Final = 0.04
@@ -69,32 +70,29 @@ class Room:
         self._row = documents.row(document_id)
         self._presence = Presence(self._environment, self._row)
         self._save_times = SaveTimes(self._environment.random.uniform(0, 0.5))
-        self._watches: dict[bytes, Subscription] = {}
-        self._waiting: Deferred[None] | None = None
-        self._has_work = self._is_pausing = self._is_saved = False
+        self._ended: Deferred[None] = Deferred()
+        # After an error of the store, the editors reconnect.
+        self._follower = Follower(
+            self._trees.table,
+            self._clock,
+            self._round,
+            ROUND_S,
+            temporary=(),
+            failed=self._ended.errback,
+        )
+        self._loaded: tuple[Replica, LateEdits] | None = None
+        self._is_saved = False
         self._saving: Deferred[None] | None = None
         self._needs_renewal = False
-        self._changed_versions: set[int] = set()  # of the row since the round began; two are enough
         self._sent = messages.Hello("")  # what the participants have got
         self._summed_position, self._summed_s = -1, self._clock.seconds()
 
     def wake(self, _: object = None) -> None:
         """Begin a round soon. Call it after any change of the participants."""
-        self._has_work = True
-        self._end_wait()
-
-    def _row_changed(self, version: int) -> None:
-        if len(self._changed_versions) <= 1:
-            self._changed_versions.add(version)
-        self._end_wait()
-
-    def _end_wait(self) -> None:
-        if (
-            self._waiting
-            and not self._waiting.called
-            and not (self._is_pausing and self.participants)
-        ):
-            self._waiting.callback(None)
+        if self.participants:
+            self._follower.read_soon()
+        elif not (self._follower.is_reading or self._ended.called):
+            self._ended.callback(None)
 
     def request_renewal(self) -> None:
         self._needs_renewal = True
@@ -102,12 +100,7 @@ class Room:
     async def run(self, closed: Callable[[], None]) -> None:
         """Serve the participants until none is left, call `closed`, and write the file."""
         try:
-            while self.participants:
-                with suppress(Conflict, TextSpoiled):
-                    await self._serve(await Replica.load(self._environment, self._row))
-                for each in self.participants:
-                    each.hello = each.hello or self._sent
-                await self._wait(self._clock.seconds() + ROUND_S, is_pause=True)
+            await self._ended
         except NoSuchEntry:
             self._end_all(message_of(NoSuchDocument()))
         except PennCloudError as error:
@@ -115,7 +108,8 @@ class Room:
         finally:
             closed()
             self._end_all()
-            self._watch(())
+            self._follower.stop()
+            self._loaded = None  # The text is large, and must not wait for the garbage collector.
         with suppress(PennCloudError):  # The job saves it otherwise.
             await self._presence.leave()
             if self._saving:
@@ -127,28 +121,38 @@ class Room:
         for each in self.participants:
             each.connection.end(reason)
 
-    async def _serve(self, replica: Replica) -> None:
+    async def _round(self) -> None:
+        try:
+            if self._loaded is None:
+                replica = await Replica.load(self._environment, self._row)
+                self._loaded = replica, LateEdits(self._environment, replica)
+                self._needs_renewal = False
+            if self.participants:
+                await self._serve(*self._loaded)
+        except (Conflict, TextSpoiled):
+            self._loaded = None
+            for each in self.participants:
+                each.hello = each.hello or self._sent
+            self._follower.read_soon(ROUND_S)
+        if not self.participants:
+            self._ended.callback(None)
+
+    async def _serve(self, replica: Replica, late_edits: LateEdits) -> None:
         """Raises Conflict or TextSpoiled if the replica has become unusable."""
-        late_edits, self._needs_renewal = LateEdits(self._environment, replica), False
-        while self.participants:
-            began_s, self._has_work = self._clock.seconds(), False
-            self._changed_versions.clear()
-            self._watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
-            etag = await self._exchange(replica, late_edits)
-            self._is_saved = replica.is_saved
-            self._save_if_due(replica, etag)
-            self.participants.recheck(self.wake)
-            if self._presence.due_s <= self._clock.seconds():
-                await self._presence.store(replica)
-            round_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
-            await self._wait(began_s + round_s, is_pause=True)
-            has_updates = not replica.is_full and any(each.update for each in self.participants)
-            # The round knows its own write.
-            has_news = self._changed_versions - {replica.appended_version}
-            if not (self._has_work or has_updates or has_news):
-                await self._wait(
-                    min(began_s + QUIET_S, self._presence.due_s, self._save_times.due_s)
-                )
+        follower = self._follower
+        follower.read_soon(QUIET_S)
+        follower.watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
+        etag = await self._exchange(replica, late_edits)
+        follower.skip_own_write(self._row.name, replica.appended_version)
+        self._is_saved = replica.is_saved
+        self._save_if_due(replica, etag)
+        self.participants.recheck(self.wake)
+        if self._presence.due_s <= self._clock.seconds():
+            await self._presence.store(replica)
+        follower.interval_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
+        has_updates = not replica.is_full and any(each.update for each in self.participants)
+        due_s = min(self._presence.due_s, self._save_times.due_s)
+        follower.read_soon(0.0 if has_updates else due_s - self._clock.seconds())
 
     async def _exchange(self, replica: Replica, late_edits: LateEdits) -> str:
         """Store and send what has arrived. Return the ETag of the file."""
@@ -173,24 +177,6 @@ class Room:
         await self._trees.table.poll_watches()  # for the ends of logins
         allowed, file = await self.participants.check(replica.head.address)
         return loaded, [each for each in allowed if each in early], file.etag
-
-    async def _wait(self, until_s: float, *, is_pause: bool = False) -> None:
-        """Wait for a time or for `wake`. That ends a pause only when everybody has left."""
-        if self.participants:
-            self._waiting, self._is_pausing = Deferred(), is_pause
-            delay_s = max(0.0, until_s - self._clock.seconds())
-            timer = self._clock.callLater(delay_s, self._waiting.callback, None)
-            await self._waiting
-            if timer.active():
-                timer.cancel()
-
-    def _watch(self, rows: Sequence[bytes]) -> None:
-        for row in self._watches.keys() - rows:
-            self._watches.pop(row).stop()
-        for row in rows:
-            if row not in self._watches:
-                changed = self._row_changed if row == self._row.name else self.wake
-                self._watches[row] = Row(self._trees.table, row).watch(changed)
 
     # -- storing updates -------------------------------------------------------------------------------
 

@@ -1,0 +1,140 @@
+"""Keeps something in memory up to date with rows of the table."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextvars import Context
+from functools import partial
+from typing import Any, Final
+
+from attrs import define, field
+from twisted.internet.defer import Deferred
+from twisted.internet.interfaces import IDelayedCall, IReactorTime
+from twisted.logger import Logger
+from twisted.python.failure import Failure
+
+from penncloud.services.base.records import Row
+from penncloud.store.table import Subscription, Table, Unavailable
+
+RETRY_S: Final = 1.0
+
+DueRead = Callable[[], Coroutine[Any, Any, None]]
+
+_log = Logger()
+
+
+def _start_now(read: DueRead) -> None:
+    # It belongs to no request, also not to the one whose write has caused it.
+    Context().run(Deferred.fromCoroutine, read())
+
+
+def _log_failure(failure: Failure) -> None:
+    _log.failure("cannot follow the changes of a row", failure)
+
+
+@define(eq=False)
+class Follower:
+    """Calls `read` when it begins to watch a row, after each change of one, and on request, until `stop`.
+
+    `read` finds out what has changed, and applies it. If the row has a `ChangeLog`, that gives it the next
+    entries in their order, or tells it to start over.
+
+    - One read runs at a time. It is started by a timer, and never within a method of this class.
+    - After each change another read begins, also if a connection was lost. Several changes can share it.
+    - Two reads begin at least `interval_s` apart. A read can set this for the next one.
+    - After one of the `temporary` errors, the read is repeated in `RETRY_S`, for as long as they last.
+    - Any other error goes to `failed`. The next change is read as usual.
+    - `start` gets each read that is due, and can let it wait in a queue.
+    """
+
+    _table: Table
+    _clock: IReactorTime
+    _read: Callable[[], Awaitable[None]]
+    interval_s: float = 0.0
+    _temporary: tuple[type[Exception], ...] = (Unavailable,)
+    _failed: Callable[[Failure], None] = _log_failure
+    _start: Callable[[DueRead], None] = _start_now
+
+    is_reading: bool = field(default=False, init=False)
+    is_stopped: bool = field(default=False, init=False)
+    _is_retrying: bool = field(default=False, init=False)
+    _began_s: float = field(default=-math.inf, init=False)
+    _due_s: float = field(default=math.inf, init=False)
+    _timer: IDelayedCall | None = field(default=None, init=False)
+    _watches: dict[bytes, Subscription] = field(factory=dict, init=False)
+    # Rows and versions since the read began. Of two, one is not its own write, so more are not kept.
+    _changes: set[tuple[bytes, int]] = field(factory=set, init=False)
+    _own_write: tuple[bytes, int] | None = field(default=None, init=False)
+
+    @property
+    def is_requested(self) -> bool:
+        return self._due_s < math.inf
+
+    def watch(self, rows: Sequence[bytes], changed: Callable[[int], None] | None = None) -> None:
+        """Watch these rows, and no others. With `changed`, it is up to that function to request reads."""
+        for row in self._watches.keys() - rows:
+            self._watches.pop(row).stop()
+        for row in rows:
+            if row not in self._watches and not self.is_stopped:
+                callback = changed or partial(self._changed, row)
+                self._watches[row] = Row(self._table, row).watch(callback)
+
+    def read_soon(self, delay_s: float = 0.0) -> None:
+        """Request a read after a delay. Any read that begins earlier replaces it."""
+        due_s = self._clock.seconds() + delay_s
+        if due_s < self._due_s:
+            self._due_s = due_s
+            self._schedule()
+
+    def skip_own_write(self, row: bytes, version: int) -> None:
+        """Let a mutation of the present read cause no further one, if it is reported within the interval.
+
+        That report can include an earlier change by somebody else, so also request reads from time to time.
+        """
+        self._own_write = row, version
+
+    def stop(self) -> None:
+        """End the watches, and begin no more reads. One that has begun goes on."""
+        self.is_stopped = True
+        self._schedule()
+        self.watch(())
+
+    def _changed(self, row: bytes, version: int) -> None:
+        change = row, version
+        if self.is_reading:
+            if len(self._changes) <= 1:
+                self._changes.add(change)
+        elif change != self._own_write or self._clock.seconds() >= self._began_s + self.interval_s:
+            self.read_soon()
+
+    def _schedule(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()  # `reset` would search all timers of the reactor.
+            self._timer = None
+        if self.is_requested and not (self.is_reading or self.is_stopped):
+            wait_s = max(self._due_s, self._began_s + self.interval_s) - self._clock.seconds()
+            self._timer = self._clock.callLater(max(0.0, wait_s), self._begin)
+
+    def _begin(self) -> None:
+        self._timer, self.is_reading = None, True
+        self._start(self._run)
+
+    async def _run(self) -> None:
+        self._began_s, self._due_s = self._clock.seconds(), math.inf
+        self._changes.clear()
+        try:
+            if not self.is_stopped:
+                await self._read()
+            self._is_retrying = False
+        except self._temporary as error:
+            if not self._is_retrying:
+                _log.warn("live updates have to wait: {error}", error=str(error))
+            self._is_retrying = True
+            self.read_soon(RETRY_S)
+        except Exception:  # noqa: BLE001 - nobody waits for this read
+            self._failed(Failure())
+        if self._changes - {self._own_write}:
+            self.read_soon()
+        self.is_reading = False
+        self._schedule()
