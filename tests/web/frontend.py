@@ -18,7 +18,7 @@ from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.interfaces import IListeningPort
 from twisted.web.client import Agent, HTTPConnectionPool
-from werkzeug.routing import Rule
+from werkzeug.routing import Map, Rule
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
@@ -28,7 +28,7 @@ from penncloud.web import server as web_server
 from penncloud.web.core import application, rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
-from penncloud.web.core.url_map import MatchingMap
+from penncloud.web.core.werkzeug_internals import omit_url_builders
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
@@ -76,10 +76,10 @@ class _LazyEndpoints(dict):
         return self[endpoint]
 
 
-class _SharedMap(MatchingMap):
+class _SharedMap(Map):
     """Compiles a list of routes once for all frontends. The name of an endpoint includes URL and methods."""
 
-    _compiled: ClassVar[dict[tuple[str, ...], MatchingMap]] = {}
+    _compiled: ClassVar[dict[tuple[str, ...], Map]] = {}
 
     def __init__(self) -> None:
         super().__init__()
@@ -95,7 +95,9 @@ class _SharedMap(MatchingMap):
             return
         names = tuple(self.endpoints.waiting)
         if names not in self._compiled:
-            compiled = self._compiled[names] = MatchingMap()
+            app = Klein()
+            omit_url_builders(app)
+            compiled = self._compiled[names] = app.url_map
             for setting in ("strict_slashes", "merge_slashes", "converters"):
                 setattr(compiled, setting, getattr(self, setting))
             for url, options, _ in self.endpoints.waiting.values():
@@ -111,7 +113,7 @@ def _route_lazily(app: Any, url: str, **options: Any) -> Callable[[Any], None]:
     return partial(app._url_map.add_lazily, url, options)
 
 
-application.MatchingMap = _SharedMap
+application.omit_url_builders = lambda app: setattr(app, "_url_map", _SharedMap())
 application.Klein = SimpleNamespace(route=_route_lazily, handle_errors=Klein.handle_errors)
 
 

@@ -49,7 +49,7 @@ from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.time_zones import reader_zone, time_zone
-from penncloud.web.core.url_map import MatchingMap
+from penncloud.web.core.werkzeug_internals import omit_url_builders
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
 FORM_BYTES: Final = 1024 * 1024
@@ -92,7 +92,7 @@ class Application(Klein):
         self._error_bodies: dict[bytes, ErrorBody] = {}
         self._slots = BodySlots()
         self._whole_slots = BodySlots(MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT)
-        self._url_map = MatchingMap()
+        omit_url_builders(self)
         # Werkzeug would use the Host header in redirects to corrected addresses.
         self.url_map.strict_slashes = False
         self.url_map.merge_slashes = False

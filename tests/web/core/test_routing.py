@@ -6,7 +6,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.web.core import application
-from penncloud.web.core.url_map import MatchingMap
+from penncloud.web.core.werkzeug_internals import omit_url_builders
 from tests.web.frontend import start_frontend
 
 
@@ -28,7 +28,7 @@ class RealRegistrationTests(TestCase):
     def setUp(self):
         self.cheap = self.start()
         self.patch(application, "Klein", Klein)
-        self.patch(application, "MatchingMap", MatchingMap)
+        self.patch(application, "omit_url_builders", omit_url_builders)
         self.real = self.start()
 
     def start(self):
