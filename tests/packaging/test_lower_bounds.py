@@ -34,7 +34,7 @@ TESTS = {
     "platform.test_timeouts": "txaio",
     "services.formats.test_addresses": "idna",
     "services.backups.test_backup_encryption.EncryptedFilesTests": "cryptography",
-    "services.calendars.test_objects.ZoneTests": "tzdata tzlocal",
+    "services.calendars.test_objects.ZoneTests": "tzdata",
     "services.formats.test_charsets": "chardet",
     "services.formats.test_collation": "pyicu-wheels",
     "services.chat.test_markup": "emoji linkify-it-py markdown-it-py pygments",

@@ -5,21 +5,19 @@ The library `acme` signs and parses. It blocks, so each request runs in a thread
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from acme import errors, messages
-from acme.client import ClientNetwork, ClientV2
-from josepy.jwa import ES256
+from acme.client import ClientV2
 from josepy.jwk import JWK
 from requests import RequestException, Response
 from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.process import TooManyCalls
+from penncloud.services.cluster.acme_internals import Network
 from penncloud.services.cluster.certificate_windows import (
-    REQUEST_TIMEOUT_S,
     parse_retry_after,
-    user_agent,
 )
 
 # Less than the time for which agents keep challenges in DNS.
@@ -35,21 +33,6 @@ _MAX_POLL_PAUSE_S: Final = 10.0
 _Resource = TypeVar("_Resource", messages.Authorization, messages.Order)
 
 
-class _Network(ClientNetwork):
-    """Keeps the latest response, which the library's errors lack."""
-
-    def __init__(self, key: JWK) -> None:
-        super().__init__(key, alg=ES256, user_agent=user_agent(), timeout=REQUEST_TIMEOUT_S)
-        self.response: Response | None = None
-        self.session.hooks["response"].append(self._received)
-
-    def _received(self, response: Response, **_: Any) -> None:
-        self.response = response
-        # 6.5: the retry after badNonce must use the nonce of the error.
-        if not response.ok and self.REPLAY_NONCE_HEADER in response.headers:
-            self._add_nonce(response)
-
-
 class AcmeSession:
     """Sends one request at a time. Methods raise the errors of `acme` and `requests`."""
 
@@ -59,7 +42,7 @@ class AcmeSession:
         self.key = JWK.load(account_key.encode())
         self._environment = environment
         self._clock = environment.reactor
-        self._network = _Network(self.key)
+        self._network = Network(self.key)
         self._end_s = self._clock.seconds() + MAX_ORDER_S
 
     async def log_in(self, authority: str, email: str) -> None:

@@ -133,9 +133,10 @@ def _words(text: str) -> str:
 
 @cache
 def _windows_zones() -> dict[str, str]:
-    from tzlocal.windows_tz import win_tz
+    from babel.core import get_global  # Most processes never need it.
 
-    return {name.lower(): zone for name, zone in win_tz.items() if zone.lower() in _iana_names()}
+    zones = get_global("windows_zone_mapping")
+    return {name.lower(): zone for name, zone in zones.items() if zone.lower() in _iana_names()}
 
 
 @cache

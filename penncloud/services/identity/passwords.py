@@ -6,8 +6,6 @@ import re
 import unicodedata
 from contextlib import suppress
 from functools import cache
-from importlib.machinery import PathFinder
-from importlib.util import find_spec, module_from_spec
 from typing import Final
 
 from argon2 import PasswordHasher
@@ -17,6 +15,7 @@ from penncloud.platform.environment import RunInThread
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.fair_queue import FairQueue
+from penncloud.services.identity import zxcvbn_internals
 
 # NIST SP 800-63B recommends a minimum length instead of composition rules.
 MIN_CHARACTERS: Final = 8
@@ -82,14 +81,7 @@ def _is_common(password: str) -> bool:
 @cache
 def _common_passwords() -> str:
     """Return those of zxcvbn's 30,000 most common passwords that are long enough, one in each line."""
-    # Importing the package would keep 15 MB of dictionaries in memory, so only this module is executed.
-    package = find_spec("zxcvbn")
-    spec = package and PathFinder.find_spec("frequency_lists", package.submodule_search_locations)
-    assert spec is not None
-    assert spec.loader is not None
-    module = module_from_spec(spec)
-    spec.loader.exec_module(module)
-    passwords = module.FREQUENCY_LISTS["passwords"]
+    passwords = zxcvbn_internals.common_passwords()
     return "\n".join(["", *(each for each in passwords if len(each) >= MIN_CHARACTERS), ""])
 
 

@@ -21,6 +21,7 @@ from penncloud.platform.addresses import normal_host
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped, SourceError, Unreadable
 from penncloud.services.mail.imports.exchange import NonMailItems
 from penncloud.services.mail.imports.folder_names import ALL, decode_name, target_name
+from penncloud.services.mail.imports.imapclient_internals import list_folders
 from penncloud.services.mail.imports.source import (
     Content,
     SourceFolder,
@@ -41,10 +42,6 @@ _SYSTEM_FLAGS: Final = frozenset({"\\Seen", "\\Answered", "\\Flagged", "\\Draft"
 # Folders without messages, and Gmail's views of messages that are also in "All Mail".
 _WITHOUT_MESSAGES: Final = frozenset({"\\noselect", "\\nonexistent"})
 _VIEWS: Final = frozenset({"\\flagged", "\\important"})
-# Flags, delimiter, and the name with or without quotes (RFC 3501, 7.2.2).
-_LISTED: Final = re.compile(
-    rb'\(([^)]*)\) +(?:"\\?(.?)"|NIL) +(?:"((?:[^"\\]|\\.)*)".*|(.+))', re.I
-)
 # Connections for one folder. A damaged message takes two.
 _MAX_CONNECTIONS: Final = 20
 
@@ -119,7 +116,7 @@ class ImapAccount:
         with self._source_errors():
             self._connect()
             prefix, foreign = self._namespaces()
-            listed = self._list()
+            listed = list_folders(self._client)
         if not any(name.upper() == b"INBOX" for _, _, name in listed):
             listed.insert(0, (set(), "", b"INBOX"))
         has_all = any(ALL.lower() in flags for flags, _, _ in listed)
@@ -162,25 +159,6 @@ class ImapAccount:
         found = self._client.namespace()
         foreign = [prefix for prefix, _ in (*(found.other or ()), *(found.shared or ())) if prefix]
         return found.personal[0][0] if found.personal else b"", tuple(foreign)
-
-    def _list(self) -> list[tuple[set[str], str, bytes]]:
-        """Return the flags in lower case, the delimiter and the name of each folder.
-
-        The parser of `list_folders` fails on names that need no quotes, such as `a[b` and `NIL`.
-        """
-        status, lines = self._client._imap.list('""', "*")
-        if status != "OK":
-            raise IMAPClientError(f"LIST failed: {lines[0].decode(errors='replace')}")
-        listed = []
-        for line in filter(None, lines):
-            text, literal = line if isinstance(line, tuple) else (line, None)
-            match = _LISTED.fullmatch(text)
-            if match is None:
-                raise IMAPClientError(f"invalid answer to LIST: {text.decode(errors='replace')}")
-            flags = set(match[1].decode("ascii", "replace").lower().split())
-            name = match[4] if match[3] is None else re.sub(rb"\\(.)", rb"\1", match[3])
-            listed.append((flags, (match[2] or b"").decode("latin-1"), literal or name))
-        return listed
 
     def messages(
         self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
