@@ -119,7 +119,7 @@ class DocumentTests(SynchronousTestCase):
     def test_all_jobs_and_notifications_are_described(self) -> None:
         cloud = Cloud(MemoryTable(), environment_for(Clock()), Cluster())
         for page, kinds in (
-            ("running/monitor.md", cloud.jobs.kinds),
+            ("reference/jobs.md", cloud.jobs.kinds),
             ("using/notifications.md", cloud.notifications.kinds),
         ):
             self.assertGreater(len(kinds), 10)
