@@ -42,9 +42,9 @@ from penncloud.web import (
     certificates,
     dav,
     home,
+    legacy,
     meetings,
     nextcloud,
-    old_routes,
     people,
     proxy_check,
     search,
@@ -70,7 +70,7 @@ _PACKAGES: Final = (
     admin,
     api,
     proxy_check,
-    old_routes,
+    legacy,
 )
 
 

@@ -29,11 +29,10 @@ from penncloud.services.calendars.cells import (
     VISITED,
 )
 from penncloud.services.calendars.ical.components import clean_text
+from penncloud.services.calendars.legacy import complete_indexes
 from penncloud.services.calendars.notes_index import (
     audiences_of_owner,
 )
-from penncloud.services.calendars.task_index import add_tasks
-from penncloud.services.calendars.time_index import add_days
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
@@ -255,10 +254,7 @@ class Calendars:
 
     async def clean_up(self, owner: str) -> float | None:
         """The handler of `CLEANUP`."""
-        for collection in await self.collections.all(owner):
-            if collection.count:
-                await add_days(self.collections, collection)
-                await add_tasks(self.collections, collection)
+        await complete_indexes(self.collections, owner)
         return await self.collections.clean_up(owner)
 
     async def _update_personal(

@@ -5,22 +5,19 @@ their length, and within a class by their start, so a query reads each class fro
 range. The longest spans, among them series without an end, are sorted by their end.
 
 A series without an end can be in any range. So an anniversary, such as a birthday, has its day of the year
-after that end, and all others have `_ANY_DAY`. Version 0.4 finds these entries, but writes them without a
-day. Each query reads those, until `add_days` has replaced them.
+after that end, and all others have `ANY_DAY`. Version 0.4 finds these entries, but writes them without a
+day. Each query reads those, until `legacy` has replaced them.
 """
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import date, timedelta, tzinfo
 from math import inf
 from typing import Final
 
 import msgspec
 
-from penncloud.platform.long_work import chunks, paced
-from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import BYTES, json_of
+from penncloud.services.base.records import json_of
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import overlaps
 from penncloud.services.calendars.ical.times import (
@@ -30,24 +27,15 @@ from penncloud.services.calendars.ical.times import (
     wall_clock,
     zone_of,
 )
-from penncloud.services.collections.collections import (
-    BadObject,
-    Collection,
-    NoSuchCollection,
-    Put,
-    batches,
-)
 from penncloud.services.collections.contents import Contents
-from penncloud.services.collections.store import Collections
 
 _CLASSES: Final = {"t0": 2 * DAY_S, "t1": 32 * DAY_S, "t2": 400 * DAY_S}
 _LONGEST: Final = "t3"
 _FAR_S: Final = 2**39  # beyond the year 9999, and before the year 1
-_ENDLESS: Final = f"{_LONGEST}/{2 * _FAR_S:011x}"
-_ANY_DAY: Final = f"{_ENDLESS}/0000"
+ENDLESS: Final = f"{_LONGEST}/{2 * _FAR_S:011x}"
+ANY_DAY: Final = f"{ENDLESS}/0000"
 # A longer range reads the anniversaries of all days.
 _MAX_DAYS: Final = 350
-_MOVED_AT_ONCE: Final = 20
 
 
 class Span(msgspec.Struct, frozen=True, array_like=True):
@@ -78,7 +66,7 @@ def index_entries(content: CalendarObject) -> dict[str, bytes]:
     key = _key(name, start_s) if name else _key(_LONGEST, end_s)
     if not name and first and _is_anniversary(content):
         key = _day_key(first.start)
-    return {_ANY_DAY if key == _ENDLESS else key: _SPAN.encode(span)}
+    return {ANY_DAY if key == ENDLESS else key: _SPAN.encode(span)}
 
 
 async def candidates(
@@ -91,17 +79,17 @@ async def candidates(
 ) -> tuple[dict[str, bool], bool]:
     """Return the names of the objects that may be in a range, and for each whether that is certain.
 
-    The second result tells whether `add_days` has work to do.
+    The second result tells whether `legacy` has work to do.
     """
     found: dict[str, bool] = {}
     lacks_days = False
     if not contents.collection.count or start_s > end_s:
         return found, lacks_days
     low_s, high_s = start_s - DAY_S, end_s + DAY_S  # for floating times
-    ranges = _ranges(low_s, high_s, _ANY_DAY)
+    ranges = _ranges(low_s, high_s, ANY_DAY)
     day_ranges, days_beside = _anniversaries(start_s, end_s, zone)
     async for key, name, span in contents.index_ranges(_SPAN, ranges + day_ranges):
-        lacks_days |= key == _ENDLESS
+        lacks_days |= key == ENDLESS
         if kind not in ("", span.kind) or span.end_s < low_s or span.start_s > high_s:
             continue
         if span.is_floating and key in days_beside:
@@ -117,7 +105,7 @@ async def candidates(
 async def spanning(contents: Contents, low_s: float, high_s: float, limit: int) -> list[str] | None:
     """Return the objects that begin before the end of a range, and end after its start; None if too many."""
     names, count = [], 0
-    async for _, name, span in contents.index_ranges(_SPAN, _ranges(low_s, high_s, _ENDLESS)):
+    async for _, name, span in contents.index_ranges(_SPAN, _ranges(low_s, high_s, ENDLESS)):
         if (count := count + 1) > limit:
             return None
         if span.start_s <= high_s and span.end_s >= low_s:
@@ -128,29 +116,6 @@ async def spanning(contents: Contents, low_s: float, high_s: float, limit: int) 
 def _ranges(low_s: float, high_s: float, last_key: str) -> list[tuple[str, str]]:
     ranges = [(_key(x, low_s - most_s), _key(x, high_s) + "~") for x, most_s in _CLASSES.items()]
     return [*ranges, (_key(_LONGEST, low_s), last_key + "~")]
-
-
-async def add_days(collections: Collections, collection: Collection) -> None:
-    """Replace the entries that version 0.4 has written for objects without an end."""
-
-    @retry_on_conflict
-    async def move(names: list[str]) -> None:
-        present = await collections.refreshed(collection)
-        contents, puts = collections.contents(present), []
-        spans = await contents.index_values(BYTES, _ENDLESS, names)
-        async for each in paced(collections.environment, await contents.objects(list(spans))):
-            entries = {_ANY_DAY: spans[each.name]}
-            with suppress(BadObject):
-                entries = index_entries(CalendarObject(each.data))
-            puts.append(Put(each.name, each.uid, each.data, entries))
-        for batch in batches(puts):
-            moved = {each.name: each.index for each in batch}
-            present = await collections.move_in_index(present, _ENDLESS, moved)
-
-    found = collections.contents(collection).index(BYTES, _ENDLESS, f"{_ENDLESS}/")
-    with suppress(NoSuchCollection):
-        for some in chunks([name async for _, name, _ in found], _MOVED_AT_ONCE):
-            await move(some)
 
 
 def _is_anniversary(content: CalendarObject) -> bool:
@@ -174,7 +139,7 @@ def _anniversaries(
     start_s: float, end_s: float, zone: tzinfo
 ) -> tuple[list[tuple[str, str]], set[str]]:
     """Return the ranges of keys that have the days of a range in any zone, and those outside it in `zone`."""
-    january, december = f"{_ENDLESS}/01", f"{_ENDLESS}/13"
+    january, december = f"{ENDLESS}/01", f"{ENDLESS}/13"
     first, last = clock_in_utc(start_s - DAY_S).date(), clock_in_utc(end_s + DAY_S).date()
     if (last - first).days > _MAX_DAYS:
         return [(january, december)], set()
@@ -191,7 +156,7 @@ def _anniversaries(
 
 def _day_key(day: date) -> str:
     """The last two days of February share a key, because a birthday on the 29th moves between them."""
-    return f"{_ENDLESS}/{day.month:02}{min(day.day, 28) if day.month == 2 else day.day:02}"
+    return f"{ENDLESS}/{day.month:02}{min(day.day, 28) if day.month == 2 else day.day:02}"
 
 
 def _bounded(unix_s: float) -> int:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
@@ -83,7 +82,7 @@ async def import_contacts(
     year = datetime.fromtimestamp(environment.now(), UTC).year
     large = await _large_cards(book, data)
     is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(_with_codec(data)[0])
-    earlier = await _imported_earlier(book, data, year) if is_table else {}
+    earlier = await legacy.imported_uids(book, data, year, _uid_of) if is_table else {}
     steps = threaded if is_table else paced  # One row can be the whole table.
 
     async def puts() -> AsyncIterator[Put]:
@@ -116,27 +115,8 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
     return found
 
 
-async def _imported_earlier(book: AddressBook[Read], data: bytes, year: int) -> dict[int, str]:
-    """Return the UIDs of the contacts that release 0.4 has made of a table, by their lines."""
-    if not book.collection.count:
-        return {}
-    rows = [x async for x in threaded(book.environment, _earlier_uids(data, year)) if x[1]]
-    found: dict[int, str] = {}
-    for start in range(0, len(rows), _CHUNK_CARDS):
-        chunk = rows[start : start + _CHUNK_CARDS]
-        known = await book.stored().names_of([uid for _, uid in chunk])
-        found |= {line: uid for line, uid in chunk if uid in known}
-    return found
-
-
-def _earlier_uids(data: bytes, year: int) -> Iterator[tuple[int, str]]:
-    """Yield the line and UID of each row, and no UID after other steps of the work."""
-    for line, fields in legacy.read_table(data, year):
-        uid = ""
-        if fields is not None:
-            with suppress(BadObject):
-                uid = _completed(_card_of(fields), {}).text("UID")
-        yield line, uid
+def _uid_of(fields: Fields) -> str:
+    return _completed(_card_of(fields), {}).text("UID")
 
 
 async def add_missing(

@@ -1,4 +1,4 @@
-"""Reads a CSV file as release 0.4 does, with its mistakes. No I/O.
+"""Reads a CSV file as release 0.4 does, with its mistakes.
 
 The UID of an imported row follows from how it was read. So an import needs this reading to recognize the
 contacts that 0.4 has made of the same file. Nothing of it is stored.
@@ -9,10 +9,15 @@ from __future__ import annotations
 import calendar
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import islice, zip_longest
 from typing import Any, Final
 
+from penncloud.platform.long_work import chunks, threaded
+from penncloud.services.base.rights import Read
+from penncloud.services.collections.collections import BadObject
+from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.csv_columns import IGNORED, CsvColumn, columns_of
 from penncloud.services.contacts.csv_reader import MAIL, groups_of, items_of
 from penncloud.services.contacts.dates import NO_DATE, iso_date, make_date
@@ -37,6 +42,33 @@ _LATER_HEADINGS: Final = re.compile(
     "fullname|displayname|contact name|givenname|forename|first|last|apellido|familienname"
     "|birth ?date|dob|geburtsdatum|fecha de nacimiento|group|gruppen?|groupes|grupos"
 )
+_UIDS_PER_READ: Final = 100
+
+_UidOf = Callable[[Fields], str]
+
+
+async def imported_uids(
+    book: AddressBook[Read], data: bytes, year: int, uid_of: _UidOf
+) -> dict[int, str]:
+    """Return the UIDs of the contacts that release 0.4 has made of a table, by their lines."""
+    if not book.collection.count:
+        return {}
+    rows = [x async for x in threaded(book.environment, _earlier_uids(data, year, uid_of)) if x[1]]
+    found: dict[int, str] = {}
+    for chunk in chunks(rows, _UIDS_PER_READ):
+        known = await book.stored().names_of([uid for _, uid in chunk])
+        found |= {line: uid for line, uid in chunk if uid in known}
+    return found
+
+
+def _earlier_uids(data: bytes, year: int, uid_of: _UidOf) -> Iterator[tuple[int, str]]:
+    """Yield the line and UID of each row, and no UID after other steps of the work."""
+    for line, fields in read_table(data, year):
+        uid = ""
+        if fields is not None:
+            with suppress(BadObject):
+                uid = uid_of(fields)
+        yield line, uid
 
 
 def read_table(data: bytes, year: int) -> Iterator[tuple[int, Fields | None]]:

@@ -1,0 +1,86 @@
+"""Completes the indexes of the calendars that version 0.4 has written to."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC
+from math import inf
+from typing import Final
+
+from penncloud.platform.long_work import chunks, paced
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import BYTES
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.task_index import BEGUN, COMPLETE, has_task_index, task_entries
+from penncloud.services.calendars.time_index import ANY_DAY, ENDLESS, candidates, index_entries
+from penncloud.services.collections.collections import (
+    BadObject,
+    Collection,
+    NoSuchCollection,
+    Put,
+    batches,
+)
+from penncloud.services.collections.store import Collections
+
+_OBJECTS_AT_ONCE: Final = 20
+
+
+async def complete_indexes(collections: Collections, owner: str) -> None:
+    for collection in await collections.all(owner):
+        if collection.count:
+            await _add_days(collections, collection)
+            await _add_tasks(collections, collection)
+
+
+async def _add_days(collections: Collections, collection: Collection) -> None:
+    """Replace the entries that version 0.4 has written for objects without an end."""
+
+    @retry_on_conflict
+    async def move(names: list[str]) -> None:
+        present = await collections.refreshed(collection)
+        contents, puts = collections.contents(present), []
+        spans = await contents.index_values(BYTES, ENDLESS, names)
+        async for each in paced(collections.environment, await contents.objects(list(spans))):
+            entries = {ANY_DAY: spans[each.name]}
+            with suppress(BadObject):
+                entries = index_entries(CalendarObject(each.data))
+            puts.append(Put(each.name, each.uid, each.data, entries))
+        for batch in batches(puts):
+            moved = {each.name: each.index for each in batch}
+            present = await collections.move_in_index(present, ENDLESS, moved)
+
+    found = collections.contents(collection).index(BYTES, ENDLESS, f"{ENDLESS}/")
+    with suppress(NoSuchCollection):
+        for some in chunks([name async for _, name, _ in found], _OBJECTS_AT_ONCE):
+            await move(some)
+
+
+async def _add_tasks(collections: Collections, collection: Collection) -> None:
+    """Add the entries of the tasks that version 0.4 has written."""
+
+    @retry_on_conflict
+    async def advance(old_level: int, new_level: int) -> Collection:
+        present = await collections.refreshed(collection)
+        if present.index_level != old_level:
+            return present
+        return await collections.update(present, index_level=new_level)
+
+    @retry_on_conflict
+    async def add(names: list[str]) -> None:
+        present, puts = await collections.refreshed(collection), []
+        stored = await collections.contents(present).objects(names)
+        async for each in paced(collections.environment, stored):
+            with suppress(BadObject):
+                entries = task_entries(CalendarObject(each.data))
+                puts.append(Put(each.name, each.uid, each.data, entries))
+        for batch in batches(puts):
+            present = await collections.move_in_index(present, "", {x.name: x.index for x in batch})
+
+    if has_task_index(collection):
+        return
+    with suppress(NoSuchCollection):
+        contents = collections.contents(await advance(0, BEGUN))
+        found, _ = await candidates(contents, -inf, inf, zone=UTC, kind="VTODO")
+        for some in chunks(found, _OBJECTS_AT_ONCE):
+            await add(some)
+        await advance(BEGUN, COMPLETE)
