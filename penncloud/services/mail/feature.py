@@ -43,14 +43,12 @@ from penncloud.services.mail.imports.importer import IMPORT_ROWS, Importer, Obse
 from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.junk.storage import ADVISERS, LEARNED
 from penncloud.services.mail.later.scheduling import Scheduling
-from penncloud.services.mail.leaving.deletion import delete_mailbox
-from penncloud.services.mail.leaving.transfer import MailTransfer
+from penncloud.services.mail.leaving import MailTransfer, delete_mailbox
 from penncloud.services.mail.legacy import OLD_FORMATS, convert, move_sender_name
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MAILBOX_ROWS
-from penncloud.services.mail.mailbox.later_job import LATER
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
-from penncloud.services.mail.mailbox.row import INDEXING, UPKEEP, MailboxRow
+from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, MailboxRow
 from penncloud.services.mail.notifications import MailNotifications
 from penncloud.services.mail.queue.items import QUEUE_ROWS, Queue
 from penncloud.services.mail.queue.legacy import INDEX_QUEUE, index_queue
@@ -69,9 +67,9 @@ from penncloud.services.mail.settings.sender_names import SENDER_NAMES, SenderNa
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
 from penncloud.services.mail.unsubscribing import Unsubscribing
+from penncloud.services.mail.upkeep.cleanup import purge_mailbox
 from penncloud.services.mail.upkeep.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.upkeep.jobs import MailboxJobs
-from penncloud.services.mail.upkeep.purging import purge_mailbox
 
 
 class MailFeature(Feature):

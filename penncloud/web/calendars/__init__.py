@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from penncloud.platform.i18n import tr
 from penncloud.services.calendars.subscriptions import subscription_of
-from penncloud.web.calendars import _attendees, _links, _results, _rooms_api, _views
+from penncloud.web.calendars import _attendees, _links, _results, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
@@ -48,8 +48,6 @@ def mount(app: Application, context: WebContext) -> None:
     EventForm(context).mount(app)
     SettingsPages(context).mount(app)
     TransferPages(context).mount(app)
-    _rooms_api.api.mount(app, context)
-    _rooms_api.admin_api.mount(app, context)
     mount_rooms(app, context)
     mount_sharing(app, context)
     mount_subscriptions(app, context)

@@ -17,8 +17,8 @@ from penncloud.services.calendars.ical.fields import Attendee, BadEvent, attende
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.preferences import preferences_of
+from penncloud.services.calendars.scheduling.availability import OFF, SEARCHED_DAYS, free_starts
 from penncloud.services.calendars.scheduling.participants import address_of, participants
-from penncloud.services.calendars.scheduling.suggestions import OFF, SEARCHED_DAYS, free_starts
 from penncloud.services.calendars.titles import BUSY
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 from penncloud.services.formats.addresses import NamedAddress, comparable

@@ -1,15 +1,68 @@
-"""The page on which users choose the rooms and instruments whose bookings they see."""
+"""Rooms and instruments: their endpoints, and the page on which users choose whose bookings they see."""
 
 from __future__ import annotations
 
+from typing import Annotated, Final
+
+from msgspec import Meta
+
 from penncloud.services.base.concurrency import both
-from penncloud.services.collections.collections import NoSuchCollection
+from penncloud.services.calendars.scheduling.rooms import Room, RoomKind
+from penncloud.services.collections.collections import BadCollection, NoSuchCollection
+from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.request import WebRequest
+
+api = Endpoints("calendars")
+admin_api = Endpoints(ADMIN_SCOPE)
+
+_NO_ROOM: Final = Refusal(404, "no_such_room", NoSuchCollection)
+_Line = Annotated[str, Meta(max_length=1000)]
+
+
+class RoomChange(Body, frozen=True):
+    """A new one is by default a room, and has its name as its title."""
+
+    title: _Line | None = None
+    description: _Line | None = None
+    kind: RoomKind | None = None
+
+
+class RoomChoice(Body, frozen=True):
+    shown: bool
+
+
+@api.route("GET", "/rooms")
+async def list_rooms(call: Call, paging: Paging) -> Page[Room]:
+    """List the rooms and instruments. To book one, add its address to the attendees of an event."""
+    return paging.cut(await call.cloud.scheduling.rooms.all(), lambda each: each.name)
+
+
+@api.route("PUT", "/rooms/{name}/shown", _NO_ROOM)
+async def show_room(call: Call, name: Name, body: RoomChoice) -> None:
+    """Add the bookings of a room to your calendars, or remove them. Their key is `_rooms~NAME`."""
+    await call.cloud.scheduling.rooms.show(call.user, name, is_shown=body.shown)
+
+
+@admin_api.route("PUT", "/rooms/{name}", Refusal(409, "bad_room", BadCollection))
+async def set_room(call: Call, name: Name, body: RoomChange) -> Room:
+    """Create or change a room or instrument."""
+    rooms = call.cloud.scheduling.rooms
+    return await rooms.put(call.user, name, body.title, body.description, body.kind)
+
+
+@admin_api.route("DELETE", "/rooms/{name}", _NO_ROOM)
+async def delete_room(call: Call, name: Name) -> None:
+    """Delete a room or instrument with its bookings."""
+    await call.cloud.scheduling.rooms.delete(call.user, name)
 
 
 def mount_rooms(app: Application, context: WebContext) -> None:
+    api.mount(app, context)
+    admin_api.mount(app, context)
     rooms = context.cloud.scheduling.rooms
 
     @app.route("/calendar/rooms")

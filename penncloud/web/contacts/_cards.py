@@ -31,8 +31,13 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.message.typed_addresses import as_typed
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.contacts._books import set_download
-from penncloud.web.contacts._form import one_line, read_birthday, read_fields, typed_birthday
-from penncloud.web.contacts._labels import shown_label
+from penncloud.web.contacts._form import (
+    one_line,
+    read_birthday,
+    read_fields,
+    shown_label,
+    typed_birthday,
+)
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence

@@ -1,4 +1,7 @@
-"""Reads the form of a contact."""
+"""Reads the form of a contact.
+
+The standard labels of addresses and numbers are shown translated, and stored in English.
+"""
 
 from __future__ import annotations
 
@@ -9,17 +12,42 @@ from typing import Final
 
 import msgspec
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.contacts.dates import make_date
 from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
-from penncloud.web.contacts._labels import stored_label
 from penncloud.web.core.forms import Form, parse_number
+
+_STANDARD_LABELS: Final = {
+    str(each): each
+    for each in (
+        trc("label in a contact", "work fax"),
+        trc("label in a contact", "home fax"),
+        trc("label in a contact", "fax"),
+        trc("label in a contact", "mobile"),
+        trc("label in a contact", "pager"),
+        trc("label in a contact", "main"),
+        trc("label in a contact", "work"),
+        trc("label in a contact", "home"),
+        trc("label in a contact", "other"),
+    )
+}
 
 _TEXTS: Final = (
     *("full_name", "prefix", "first_name", "middle_name", "last_name", "suffix", "nickname"),
     *("organization", "department", "job_title", "note"),
 )
+
+
+def shown_label(stored: str) -> str:
+    return translate(_STANDARD_LABELS.get(stored, stored))
+
+
+def stored_label(typed: str) -> str:
+    wanted = typed.strip().casefold()
+    return next(
+        (each for each in _STANDARD_LABELS if shown_label(each).casefold() == wanted), typed
+    )
 
 
 def one_line(text: str) -> str:

@@ -1,13 +1,13 @@
-"""The templates of all packages, and the filters that any of them can use."""
+"""The templates of all packages, the filters that any of them can use, and a cache of rendered parts."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, MutableMapping
+from collections.abc import Callable, Hashable, MutableMapping
 from datetime import UTC, date, datetime, tzinfo
 from functools import cache
 from importlib.resources import files
-from typing import Any, cast
+from typing import Any, Final, cast
 
 import msgspec
 from jinja2 import Environment as Templates
@@ -15,16 +15,43 @@ from jinja2 import FunctionLoader, StrictUndefined
 from jinja2.runtime import Context
 from markupsafe import Markup
 
-from penncloud.platform.cache import memoized
+from penncloud.platform.cache import Cache, memoized
 from penncloud.platform.i18n import Locale, Size, reader_locale, speaking, translate
 from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.formats import date_text, number_text
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_message, local_text
-from penncloud.web.core.fragments import Fragments
 from penncloud.web.core.languages import catalogue_url, translate_message
 from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.core.translations import ConstantTexts, tr, trc, trn
+
+MAX_FRAGMENT_BYTES: Final = 16 * 1024 * 1024
+
+
+class Fragments:
+    """Templates have it as `cached`: `{{ cached(rows.message, entry, can_edit) }}`."""
+
+    def __init__(self, max_bytes: int = MAX_FRAGMENT_BYTES) -> None:
+        self._rendered: Cache[Hashable, str] = Cache("page_fragments", max_bytes)
+
+    def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
+        """Return `render(*arguments)`, which may depend only on them and the reader's zone and locale.
+
+        A macro has to be imported without context. Otherwise each page has a new one. An argument that can
+        hold much more than is shown needs `memory_bytes`.
+        """
+        key = render, reader_zone.get(), reader_locale.get(), arguments
+        text = self._rendered.get(key)
+        if text is None:
+            text = render(*arguments)
+            # The key keeps the arguments alive, which are at least about as large as their text.
+            key_bytes = max(len(text), sum(map(_known_bytes, arguments)))
+            self._rendered.put(key, text, size_bytes=text.__sizeof__() + key_bytes)
+        return text
+
+
+def _known_bytes(argument: object) -> int:
+    return len(argument) if isinstance(argument, bytes) else getattr(argument, "memory_bytes", 0)
 
 
 class _Context(Context):

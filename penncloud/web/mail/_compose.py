@@ -42,7 +42,7 @@ from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
-from penncloud.web.mail._subscriptions import subscribed_addresses
+from penncloud.web.mail._replies import subscribed_addresses
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0

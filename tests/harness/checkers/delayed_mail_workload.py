@@ -16,8 +16,8 @@ from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.mail.later.scheduling import NotScheduled
 from penncloud.services.mail.later.snoozing import snooze
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, SENT
-from penncloud.services.mail.mailbox.later_job import LATER, waiting_folders
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
+from penncloud.services.mail.mailbox.row import LATER, waiting_folders
 from penncloud.services.mail.message.compose import OutgoingMessage
 from penncloud.services.mail.queue.items import SHARDS, LeaseLost
 from penncloud.services.mail.sending.drafts import AlreadySent

@@ -19,8 +19,8 @@ from penncloud.services.mail.later.scheduling import MAX_SCHEDULED
 from penncloud.services.mail.later.snoozing import CannotSnooze, snooze
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import DELETED, DRAFT, MAILBOX_ROWS, SEEN
-from penncloud.services.mail.mailbox.later_job import LATER
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
+from penncloud.services.mail.mailbox.row import LATER
 from penncloud.services.mail.mailbox.threads import SNOOZED_THREADS
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.queue.items import ITEMS

@@ -12,10 +12,10 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.formats.addresses import parse_address
+from penncloud.services.mail import leaving
 from penncloud.services.mail.addresses.aliases import BadAlias
 from penncloud.services.mail.conversations.members import thread_around
 from penncloud.services.mail.delivery.local_delivery import RecipientsLeft
-from penncloud.services.mail.leaving import transfer
 from penncloud.services.mail.mailbox import folders
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import FLAGGED, SEEN, Entry
@@ -240,9 +240,9 @@ class TransferTests(LeavingCase):
     async def test_limits_are_checked_without_changes(self):
         await self.fill()
         version = self.world.table.version
-        self.patch(transfer, "MAX_FOLDERS", 13)
+        self.patch(leaving, "MAX_FOLDERS", 13)
         await self.mail.check_transfer("bob", "admin")
-        self.patch(transfer, "MAX_FOLDERS", 12)
+        self.patch(leaving, "MAX_FOLDERS", 12)
         with self.assertRaisesRegex(BadFolder, "admin would have 13 mail folders"):
             await self.mail.check_transfer("bob", "admin")
         self.assertEqual(self.world.table.version, version)

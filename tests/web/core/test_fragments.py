@@ -2,7 +2,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
-from penncloud.web.core.fragments import Fragments
+from penncloud.web.core.rendering import Fragments
 
 
 class FragmentTests(SynchronousTestCase):

@@ -42,8 +42,8 @@ from penncloud.services.mail.mailbox.cells import (
     StoredMessage,
 )
 from penncloud.services.mail.mailbox.folders import DRAFTS
-from penncloud.services.mail.mailbox.later_job import LATER, MAX_AHEAD_S, waiting_folders
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage, OpenMailbox
+from penncloud.services.mail.mailbox.row import LATER, MAX_AHEAD_S, waiting_folders
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.headers import select_fields
 from penncloud.services.mail.sending.drafts import AlreadySent, Drafts

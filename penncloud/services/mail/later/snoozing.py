@@ -37,8 +37,8 @@ from penncloud.services.mail.mailbox.cells import (
     wake_time,
 )
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, SENT, find_folder, purpose_of
-from penncloud.services.mail.mailbox.later_job import LATER, waiting_folders
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
+from penncloud.services.mail.mailbox.row import LATER, waiting_folders
 from penncloud.services.mail.mailbox.threads import REPLIED, SNOOZED_THREADS, thread_checksum
 from penncloud.services.mail.settings.mail_settings import read_settings
 

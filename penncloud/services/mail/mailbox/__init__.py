@@ -5,6 +5,5 @@
 - `folders`, `folder_list`, `subscriptions`: the rules for folders, and their changes
 - `listings`, `uid_arrays`, `unread_counts`: the UIDs and flags of whole folders
 - `sent_records`: what went to other servers in the last days
-- `later_job`: the job for snoozed and scheduled messages
-- `cells`, `row`, `legacy`: how it is stored
+- `cells`, `row`, `legacy`: how it is stored, and its jobs
 """

@@ -22,9 +22,8 @@ from penncloud.services.mail.mailbox.cells import (
     change_counters,
 )
 from penncloud.services.mail.mailbox.folder_list import FolderList
-from penncloud.services.mail.mailbox.later_job import LATER
 from penncloud.services.mail.mailbox.references import References
-from penncloud.services.mail.mailbox.row import MailboxRow
+from penncloud.services.mail.mailbox.row import LATER, MailboxRow
 from penncloud.services.mail.mailbox.threads import Threads, new_thread
 from penncloud.services.mail.message.mime import Structure
 from penncloud.services.mail.message.summary import Summary

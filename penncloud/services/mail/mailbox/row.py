@@ -19,7 +19,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import Column, Columns, ReadOnlyRow, Row
-from penncloud.services.base.rights import Checked, Edit, Manage
+from penncloud.services.base.rights import Checked, Edit, Manage, Read
 from penncloud.services.identity.rows import is_reserved
 from penncloud.services.mail.mailbox.cells import (
     FOLDERS,
@@ -45,6 +45,12 @@ INDEXING: Final = JobKind(
     is_per_owner=True,
     paces_itself=True,
 )
+LATER: Final = JobKind(
+    "mail-later",
+    "Returns snoozed messages to the inbox, and sends scheduled ones.",
+    is_per_owner=True,
+)
+MAX_AHEAD_S: Final = 366 * 86_400
 # Each time a folder has got so many messages, `INDEXING` is requested. Fewer wait for `UPKEEP`, because a
 # search reads them in less time than a further job takes.
 INDEXED_TOGETHER: Final = 32
@@ -178,3 +184,8 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
     async def close(self: MailboxRow[Manage]) -> None:
         """Refuse all further changes."""
         await self._row.put(FORMAT, _CLOSED)
+
+
+async def waiting_folders(row: MailboxRow[Read]) -> Sequence[Folder]:
+    """Return the folders in which mail waits. Most mailboxes have none."""
+    return [each for each in await row.get(FOLDERS) or () if each.purpose]

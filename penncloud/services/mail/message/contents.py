@@ -22,7 +22,7 @@ from attrs import define, evolve, field, frozen
 from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.formats.media_types import UNKNOWN
 from penncloud.services.formats.rtf import read_rtf
-from penncloud.services.mail.message import broken_multiparts, html, mime, part_types, smime, tnef
+from penncloud.services.mail.message import converted_parts, html, mime, part_types, smime, tnef
 from penncloud.services.mail.message.converted_parts import text_part
 from penncloud.services.mail.message.headers import Headers, decode_text, parse_headers
 from penncloud.services.mail.message.layout import Layout
@@ -269,7 +269,7 @@ class _Reader:
             _merge(
                 contents,
                 item,
-                self._nested(broken_multiparts.to_mime(item.source, part), depth),
+                self._nested(converted_parts.to_mime(item.source, part), depth),
                 self._budget,
             )
             return

@@ -9,7 +9,7 @@ from typing import Final
 from attrs import evolve
 
 from penncloud.services.formats.media_types import UNKNOWN, media_type
-from penncloud.services.mail.message import broken_multiparts, mime
+from penncloud.services.mail.message import converted_parts, mime
 from penncloud.services.mail.message.headers import parse_headers
 
 BODY_TYPES: Final = ("text/plain", "text/html")
@@ -21,7 +21,7 @@ SIGNATURE_TYPES: Final = (
 MESSAGE: Final = "message/rfc822"
 TNEF: Final = "application/ms-tnef"
 SMIME: Final = "application/pkcs7-mime"
-# A text with parts that the parser has not found, see `broken_multiparts`.
+# A text with parts that the parser has not found, see `converted_parts`.
 UNSPLIT: Final = "multipart/unsplit"
 
 # Encoded bytes at the beginning of a part that are examined.
@@ -67,7 +67,7 @@ def corrected(message: bytes, part: mime.Part) -> mime.Part:
     if part.content_type == "text/plain" and (
         declared.startswith(b"multipart")
         if declared or part.filename or part.number
-        else broken_multiparts.contains_parts(message, part)
+        else converted_parts.contains_parts(message, part)
     ):
         return evolve(part, content_type=UNSPLIT)
     head = _head(message, part)

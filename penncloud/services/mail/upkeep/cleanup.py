@@ -1,4 +1,7 @@
-"""Completes interrupted deletions in a mailbox, and deletes what has expired."""
+"""Completes interrupted deletions in a mailbox, and deletes what has expired.
+
+A purge also removes deleted messages from the indexes, see `base.purging`.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +9,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from penncloud.services.base.records import Span
-from penncloud.services.base.rights import Edit
+from penncloud.services.base.records import INTEGER, Span
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.common import Common
+from penncloud.services.mail.conversations.lists import Conversations
 from penncloud.services.mail.junk.training import TrainingRequests
 from penncloud.services.mail.mailbox.additions import DELIVERED
-from penncloud.services.mail.mailbox.cells import CHANGES, MESSAGES
+from penncloud.services.mail.mailbox.cells import CHANGES, INDEX_ROWS, MESSAGES
 from penncloud.services.mail.mailbox.editor import ENTRIES_PER_MUTATION
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS
 from penncloud.services.mail.mailbox.folders import JUNK, TRASH
@@ -18,6 +23,7 @@ from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.sent_records import SENT_RECORDS, SentRecords
+from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.sending_limits import AUTO_REPLIED, SendingLimits
 from penncloud.services.mail.storage.tombstones import TOMBSTONES, delete_old_tombstones
 
@@ -38,6 +44,12 @@ _EXPIRING: Final[Sequence[Span[Any, Any]]] = (
     TOMBSTONES,
     SENT_RECORDS,
 )
+
+_PURGED: Final = INDEX_ROWS.column(
+    "purged", INTEGER, "the messages that were deleted up to this `change` are in no index"
+)
+# With more changes, a purge is requested without reading on.
+_MAX_READ: Final = 200
 
 
 async def clean_up(mailbox: Mailbox[Edit]) -> bool:
@@ -100,3 +112,23 @@ async def _delete_old_changes(row: MailboxRow[Edit]) -> None:
             return
         await row.write(CHANGES.forget(old))
         last = old[-1].key
+
+
+async def request_purge(common: Common, mailbox: Mailbox[Read]) -> None:
+    """Request a purge if messages may have been deleted since the last one."""
+    row = mailbox.row
+    changes = await row.page(CHANGES.entries.after(await row.index.get(_PURGED)), _MAX_READ)
+    if changes.more or any(each.deleted for each in changes.values()):
+        await common.purging.request("mail", mailbox.name)
+
+
+async def purge_mailbox(common: Common, mailbox: Mailbox[Edit]) -> None:
+    row = mailbox.row
+    if not await row.is_in_use():
+        return
+    await clean_up(mailbox)
+    position = await CHANGES.position(row)
+    while await Conversations(mailbox, common.jobs).group_more():
+        pass
+    await MailIndex(mailbox, mailbox.bodies).purge()
+    await row.index.put(_PURGED, position)

@@ -15,14 +15,12 @@ from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.later.snoozing import wake_due
 from penncloud.services.mail.legacy import correct_counters
-from penncloud.services.mail.mailbox.later_job import LATER, waiting_folders
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
-from penncloud.services.mail.mailbox.row import INDEXING, UPKEEP
+from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, waiting_folders
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
-from penncloud.services.mail.upkeep.cleanup import clean_up
-from penncloud.services.mail.upkeep.purging import request_purge
+from penncloud.services.mail.upkeep.cleanup import clean_up, request_purge
 
 _DAY_S: Final = 86_400.0
 

@@ -1,10 +1,12 @@
-"""Copies the messages of an owner who leaves into the mailbox of an heir. The bodies are shared.
+"""Copies the mailbox of an owner who leaves into that of an heir, and deletes it. The bodies are shared.
 
 The heir's row records how far each folder is copied, in the mutations that add the messages. So a transfer
 can be interrupted and repeated. It cannot be given up: the leaver's mailbox is closed before it begins.
 
 The heir's references are added after the entries, while those of the closed mailbox keep the bodies. In the
 other order, an heir who deletes their own copy of the same message would release the new reference.
+
+A deletion can be interrupted and repeated, too.
 """
 
 from __future__ import annotations
@@ -12,23 +14,26 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 from itertools import accumulate
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
 
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.records import MARK, TEXT, json_of
-from penncloud.services.base.rights import Edit
+from penncloud.services.base.records import MARK, TEXT, Span, json_of
+from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.mailbox.cells import (
+    FOLDERS,
+    FORMAT,
     MAILBOX_ROWS,
     MESSAGES,
     Entry,
     StoredMessage,
     add_message,
     change_counters,
+    reference_kind,
 )
 from penncloud.services.mail.mailbox.editor import ENTRIES_PER_MUTATION
 from penncloud.services.mail.mailbox.folders import (
@@ -43,11 +48,14 @@ from penncloud.services.mail.mailbox.folders import (
     normal_name,
     unused_name,
 )
+from penncloud.services.mail.mailbox.legacy import ALL_PLACES
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import RELEASED, mailbox_reference
 from penncloud.services.mail.mailbox.threads import Threads, find_threaded
 from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Conflict, SubOperation
+
+_CONCURRENT_RELEASES: Final = 16
 
 
 class _Progress(msgspec.Struct, frozen=True):
@@ -217,3 +225,33 @@ def _name_below(root: str, name: str) -> str:
         return full
     ending = "~" + hashlib.sha256(name.encode()).hexdigest()[:8]
     return full[: MAX_NAME_CHARS - len(ending)] + ending
+
+
+async def delete_mailbox(mailbox: Mailbox[Manage]) -> None:
+    """Delete a mailbox of any format, and the bodies that nothing else refers to."""
+    row = mailbox.row.even_if_closed
+    if not await row.has_any():
+        return
+    await mailbox.row.close()
+    # Without folders nothing can be read, so a repeated transfer finds nothing to copy.
+    await row.delete(FOLDERS)
+    for marks in (ALL_PLACES, RELEASED):
+        await _release_all(mailbox, marks)
+    for heir in await row.keys(HEIRS):
+        await MAILBOX_ROWS.open(row.table, heir).delete_all(TRANSFERS.under(mailbox.name))
+    # The mailbox has to stay closed until it is empty.
+    await row.delete_all_but(FORMAT)
+    await row.delete(FORMAT)
+
+
+async def _release_all(mailbox: Mailbox[Manage], marks: Span[tuple[str, str], Any]) -> None:
+    """Release the references that some marks stand for, and delete the marks."""
+    row = mailbox.row.even_if_closed
+    while page := await row.page(marks, _CONCURRENT_RELEASES):
+        keys = page.keys()
+        await gather(
+            mailbox.bodies.release(id_, mailbox_reference(kind, mailbox.name))
+            for id_, kind in dict.fromkeys((id_, reference_kind(rest)) for id_, rest in keys)
+        )
+        await row.mutate([each.delete() for each in page])
+        marks = marks.after(page[-1])
