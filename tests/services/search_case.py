@@ -23,14 +23,14 @@ class SearchCase(TestCase):
         self.world = self.new_world()
         self.box = self.world.local_delivery.mailbox("bob")
         self.index = self.new_index()
-        self.search = MailSearch(self.box, self.world.bodies)
+        self.search = MailSearch(self.box)
         self.count = 0
 
     def new_world(self) -> MailWorld:
         return MailWorld()
 
     def new_index(self) -> MailIndex:
-        return MailIndex(self.box, self.world.bodies)
+        return MailIndex(self.box)
 
     async def deliver(self, raw: bytes, folder: str = "inbox", **more: Any) -> None:
         self.count += 1

@@ -397,12 +397,10 @@ class CalendarView(Generic[_Checked_co]):
             if is_in_range:
                 yield item
 
-    async def occurrences(
-        self, start_s: float, end_s: float, zone: tzinfo = UTC, kind: str = "VEVENT"
-    ) -> list[Shown]:
+    async def occurrences(self, start_s: float, end_s: float, zone: tzinfo = UTC) -> list[Shown]:
         """Return the occurrences in a range in order, also cancelled ones. Raises TooManyRepetitions."""
         environment, shown = self.environment, list[Shown]()
-        found = await self._candidates(start_s, end_s, zone, kind)
+        found = await self._candidates(start_s, end_s, zone, "VEVENT")
         async for item in self._read(found):
             async for each in paced(environment, item.content.occurrences(start_s, end_s, zone)):
                 shown.append(Shown(item, each, *each.span(zone)))

@@ -132,13 +132,11 @@ class OtherMailbox(NamedTuple):
 class BulkChanges:
     """Changes of one mailbox. `other` is the mailbox of the target, if that is another one."""
 
-    def __init__(
-        self, mailbox: Mailbox[Edit], search: MailSearch, other: OtherMailbox | None = None
-    ) -> None:
+    def __init__(self, mailbox: Mailbox[Edit], other: OtherMailbox | None = None) -> None:
         self._other = other
         self._environment = mailbox.environment
         self._mailbox = mailbox
-        self._search = search
+        self._search = MailSearch(mailbox)
         self._row = mailbox.row
 
     async def start(self, change: BulkChange) -> BulkChange:

@@ -132,7 +132,7 @@ class MailFeature(Feature):
         )
         self.unsubscribing = Unsubscribing(common)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)
-        self._results = MailResults(common, self.bodies, self.addresses, self.shared)
+        self._results = MailResults(common, self.addresses, self.shared)
         self.garbage_collector = GarbageCollector(
             table, environment, self.bodies, self.mailbox, self.queue
         )
@@ -147,10 +147,10 @@ class MailFeature(Feature):
         )
 
     def index(self, mailbox: Mailbox[Read]) -> MailIndex:
-        return MailIndex(mailbox, self.bodies)
+        return MailIndex(mailbox)
 
     def searcher(self, mailbox: Mailbox[Read]) -> MailSearch:
-        return MailSearch(mailbox, self.bodies)
+        return MailSearch(mailbox)
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
@@ -161,7 +161,7 @@ class MailFeature(Feature):
         return Conversations(mailbox, self._common.jobs, self._pages)
 
     def bulk_changes(self, mailbox: Mailbox[Edit]) -> BulkChanges:
-        return BulkChanges(mailbox, self.searcher(mailbox))
+        return BulkChanges(mailbox)
 
     def junk_filter(self, mailbox: Mailbox[Edit]) -> JunkFilter:
         return JunkFilter(self._common, mailbox)
@@ -264,7 +264,7 @@ class MailFeature(Feature):
         return ("",)  # for the bodies that no mailbox has
 
     def _transfer(self, owner: str, heir: str) -> MailTransfer:
-        return MailTransfer(self.mailbox(owner), self.mailbox(heir), self.bodies)
+        return MailTransfer(self.mailbox(owner), self.mailbox(heir))
 
     async def repair_restored(self, row: bytes) -> None:
         for owner in MAILBOX_ROWS.values_of(row) or ():

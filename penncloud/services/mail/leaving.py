@@ -52,7 +52,6 @@ from penncloud.services.mail.mailbox.legacy import ALL_PLACES
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import RELEASED, mailbox_reference
 from penncloud.services.mail.mailbox.threads import Threads, find_threaded
-from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Conflict, SubOperation
 
 _CONCURRENT_RELEASES: Final = 16
@@ -87,7 +86,6 @@ class MailTransfer:
 
     _leaver: Mailbox[Edit]
     _heir: Mailbox[Edit]
-    _bodies: Bodies
 
     async def check(self) -> None:
         """Raise BadFolder if the heir cannot take all folders."""
@@ -213,7 +211,7 @@ class MailTransfer:
 
     async def _hold(self, entry: Entry) -> None:
         old, new = (mailbox_reference(entry.reference, x.name) for x in (self._leaver, self._heir))
-        if await self._bodies.share(entry.id, old, new):
+        if await self._heir.bodies.share(entry.id, old, new):
             # The heir may have deleted the entry already.
             await self._heir.references.release_unused(entry.reference, entry.id)
 

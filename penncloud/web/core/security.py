@@ -93,10 +93,10 @@ def is_same_token(given: str, expected: str) -> bool:
     return hmac.compare_digest(given.encode(), expected.encode())
 
 
-def local_path(target: str, default: str = "/") -> str:
-    """Return `target` if it is a path on this site, else `default`. Prevents open redirects."""
+def local_path(target: str) -> str:
+    """Return `target` if it is a path on this site, else "/". Prevents open redirects."""
     if not target.startswith("/") or target[1:2] in ("/", "\\"):
-        return default
+        return "/"
     if _CONTROL_TEXT.search(target) or "\\" in target or len(target) > 2000:
-        return default
+        return "/"
     return target

@@ -138,7 +138,7 @@ class ChangePages(MailPages):
         elsewhere = (
             OtherMailbox(other.access.require(Edit), mail.shared.exchange) if is_other else None
         )
-        changes = BulkChanges(mailbox, mail.searcher(mailbox), elsewhere)
+        changes = BulkChanges(mailbox, elsewhere)
         try:
             is_new = not change.id
             if is_new:

@@ -286,7 +286,7 @@ class SelectionTests(SearchCase):
     """All results of a search can be selected and changed."""
 
     async def move_to_trash(self, change: BulkChange) -> list[str]:
-        changes = BulkChanges(self.box, self.search)
+        changes = BulkChanges(self.box)
         change = await changes.start(change)
         while not change.is_complete:
             change = await changes.run(change)

@@ -12,7 +12,6 @@ from penncloud.services.mail.mailbox.cells import MAX_UID, SEEN
 from penncloud.services.mail.mailbox.folders import NoSuchFolder
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.store.table import Unavailable
 from tests.services.mail.world import MailWorld
 
@@ -24,8 +23,7 @@ class BulkChangesTests(TestCase):
     async def setUp(self) -> None:  # type: ignore[override]
         self.world = world = MailWorld()
         self.box = world.local_delivery.mailbox("bob")
-        search = MailSearch(self.box, world.bodies)
-        self.changes = BulkChanges(self.box, search)
+        self.changes = BulkChanges(self.box)
 
     async def deliver(self, count: int, folder: str = "inbox", subject: str = "news") -> None:
         for _ in range(count):
@@ -106,7 +104,7 @@ class BulkChangesTests(TestCase):
         await self.deliver(3, "archive")
         await self.deliver(4, subject="other")
         world = self.world
-        await MailIndex(self.box, world.bodies).update()
+        await MailIndex(self.box).update()
         change = await self.change(action="move", target="archive", query="news")
         self.assertEqual(change.done, COUNT)
         self.assertEqual((await self.counts())["inbox"], (4, 4))

@@ -305,14 +305,14 @@ class DeletionTests(LeavingCase):
             new_entry = await store(world, letter("late"), "bob")
             await lock(world, "bob", "carol")
             world.table.hold = lambda row: row == b"mail/bob"
-            leaving = Deferred.fromCoroutine(leave(world.mail, "bob", "carol"))
+            deletion = Deferred.fromCoroutine(leave(world.mail, "bob", "carol"))
             for _ in range(steps):
                 world.table.release()
             world.table.hold = lambda row: False
             is_last = not world.table.held
             await world.local_delivery.deliver(["bob"], new_entry)
             world.table.release(len(world.table.held))
-            self.successResultOf(leaving)
+            self.successResultOf(deletion)
             found = sorted(itertools.chain(*(await subjects(world, "carol")).values()))
             self.assertEqual(found, ["a", "late"], steps)
             self.assertEqual(mentions(world, "bob"), [(b"mail-aliases", b"bob\0")], steps)

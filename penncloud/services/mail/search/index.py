@@ -41,7 +41,6 @@ from penncloud.services.mail.mailbox.listings import delete_listings, store_list
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
 from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH, id_term, path_terms, terms_of
-from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Conflict, IfVersion, PutCell
 
 # Messages that are added at once, and segments that one update adds.
@@ -115,10 +114,9 @@ class Snapshot:
 class MailIndex:
     """The search index of one user's mailbox."""
 
-    def __init__(self, mailbox: Mailbox[Read], bodies: Bodies) -> None:
+    def __init__(self, mailbox: Mailbox[Read]) -> None:
         self._environment = mailbox.environment
         self._mailbox = mailbox
-        self._bodies = bodies
         self.row = mailbox.row.index
         self.segments = SegmentReader(self.row, self._environment)
         self._merger = SegmentMerger(self.row, self._environment)
@@ -261,7 +259,7 @@ class MailIndex:
     async def read(self, message_id: str) -> bytes:
         """Return a message, or nothing if it is deleted or damaged."""
         try:
-            return b"".join([piece async for piece in self._bodies.read(message_id)])
+            return b"".join([piece async for piece in self._mailbox.bodies.read(message_id)])
         except PennCloudError as error:
             if error.retryable:
                 raise

@@ -28,7 +28,6 @@ from penncloud.services.mail.search.query import (
 )
 from penncloud.services.mail.search.searcher import MailSearch, SearchResult
 from penncloud.services.mail.sharing.shared_mailboxes import MailboxAccess, SharedMailboxes
-from penncloud.services.mail.storage.bodies import Bodies
 
 MAIL: Final = ResultKind("mail", tr("Mail"), "mail")
 _INCOMPLETE: Final = tr(
@@ -40,11 +39,8 @@ _INTERRUPTED: Final = tr(
 
 
 class MailResults:
-    def __init__(
-        self, common: Common, bodies: Bodies, addresses: LocalAddresses, shared: SharedMailboxes
-    ) -> None:
+    def __init__(self, common: Common, addresses: LocalAddresses, shared: SharedMailboxes) -> None:
         self._common = common
-        self._bodies = bodies
         self._addresses = addresses
         self._shared = shared
 
@@ -99,7 +95,7 @@ class MailResults:
                 text,
                 Circumstances(now, zone, tuple(addresses[:MAX_ADDRESSES]), *reader_locale.get()),
             )
-            search = MailSearch(access.mailbox, self._bodies)
+            search = MailSearch(access.mailbox)
             return await search.search(query, before=before, limit=limit)
         except BadQuery as error:
             return error

@@ -57,7 +57,6 @@ from penncloud.services.mail.search.places import find_places
 from penncloud.services.mail.search.query import Query
 from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH
 from penncloud.services.mail.search.texts import read_texts
-from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Conflict
 
 # If so few messages have the right folder and flags, only they are examined.
@@ -93,10 +92,10 @@ class SearchResult:
 class MailSearch:
     """Searches in one user's mailbox."""
 
-    def __init__(self, mailbox: Mailbox[Read], bodies: Bodies) -> None:
+    def __init__(self, mailbox: Mailbox[Read]) -> None:
         self._environment = mailbox.environment
         self._mailbox = mailbox
-        self._index = MailIndex(mailbox, bodies)
+        self._index = MailIndex(mailbox)
 
     async def search(
         self, query: Query, *, before: Document | None = None, limit: int = 50

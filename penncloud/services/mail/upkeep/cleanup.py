@@ -130,5 +130,5 @@ async def purge_mailbox(common: Common, mailbox: Mailbox[Edit]) -> None:
     position = await CHANGES.position(row)
     while await Conversations(mailbox, common.jobs).group_more():
         pass
-    await MailIndex(mailbox, mailbox.bodies).purge()
+    await MailIndex(mailbox).purge()
     await row.index.put(_PURGED, position)

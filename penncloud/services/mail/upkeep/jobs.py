@@ -19,7 +19,6 @@ from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, waiting_folders
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.upkeep.cleanup import clean_up, request_purge
 
 _DAY_S: Final = 86_400.0
@@ -56,7 +55,7 @@ class MailboxJobs:
         has_expiring, has_running_changes, *_ = await gather(
             (
                 clean_up(mailbox),
-                BulkChanges(mailbox, MailSearch(mailbox, mailbox.bodies)).complete_abandoned(),
+                BulkChanges(mailbox).complete_abandoned(),
                 self._keep_index(mailbox),
                 Conversations(mailbox, self._common.jobs).keep_up(),
             )
@@ -70,17 +69,14 @@ class MailboxJobs:
     async def _keep_index(self, mailbox: Mailbox[Edit]) -> None:
         """Update the index, or leave that to `INDEXING`. Two jobs would read the same messages."""
         jobs = self._common.jobs
-        if (
-            await jobs.find(INDEXING, mailbox.name)
-            or await MailIndex(mailbox, mailbox.bodies).update()
-        ):
+        if await jobs.find(INDEXING, mailbox.name) or await MailIndex(mailbox).update():
             await jobs.schedule(INDEXING, mailbox.name)
 
     async def index_new(self, owner: str) -> float | None:
         mailbox = self._mailbox(owner)
         if not await mailbox.row.is_in_use():
             return None
-        index = MailIndex(mailbox, mailbox.bodies)
+        index = MailIndex(mailbox)
         if pause_s := await _pause_for_burst_s(index, mailbox):
             return mailbox.row.now() + pause_s
         return mailbox.row.now() if await index.update() else None
