@@ -9,6 +9,7 @@ from sys import getsizeof
 from typing import Any, Final
 
 from penncloud.services.base.records import RowCache
+from penncloud.services.files.home.searches import recent_files
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import Overview
@@ -95,7 +96,7 @@ class _HomePage(Pages):
         )
 
     async def _files(self, user: str) -> str:
-        recent = await self._cloud.files.home(user).recent_uploads(_SHOWN)
+        recent = await recent_files(self._cloud.files.home(user), _SHOWN)
         files = [describe(entry, folder.names) for folder, entry in recent]
         return self._macro("home_parts.html", "files")(files)
 

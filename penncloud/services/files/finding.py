@@ -23,10 +23,17 @@ from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Read
-from penncloud.services.files.home.places import SEPARATOR, Place
+from penncloud.services.files.home.places import Place
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.entries import ROOT, Entry, Folder, Location, if_exists
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    SEPARATOR,
+    Entry,
+    Folder,
+    Location,
+    if_exists,
+)
 from penncloud.services.files.tree.folder_sizes import TIMED_LEVELS, changed_subfolders
 from penncloud.services.files.tree.index import MEDIA, OTHER, Index, latest_location, number_key
 from penncloud.services.files.tree.lookups import Locator, read_entries

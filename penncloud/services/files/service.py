@@ -18,7 +18,7 @@ from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.activity import Activity, read_activity
-from penncloud.services.files.home.home import Home, share_of
+from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import PartialUploads
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
@@ -28,7 +28,7 @@ from penncloud.services.files.shares.links import OpenLink, open_link
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.shares.summaries import ShareSummaries
 from penncloud.services.files.tree.aside import delete_old_marks
-from penncloud.services.files.tree.entries import Entry
+from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.rows import CLEANUP, FILES, INDEXING
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.uploads import Uploads

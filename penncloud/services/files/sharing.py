@@ -21,7 +21,6 @@ from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.files.home.favourites import is_shared
-from penncloud.services.files.home.places import SEPARATOR
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.service import Files
@@ -37,7 +36,7 @@ from penncloud.services.files.shares.links import (
 from penncloud.services.files.shares.share_options import UNCHANGED, Options
 from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
 from penncloud.services.files.tree.cells import is_id
-from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, Item
+from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, FilesError, Folder, Item
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE

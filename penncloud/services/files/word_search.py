@@ -24,9 +24,10 @@ from penncloud.services.base.text_index.index import State
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.files.contents.texts import stored_text
 from penncloud.services.files.home.places import Place
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.search.word_index import document_id, is_complete
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.entries import ROOT, Entry, Folder
+from penncloud.services.files.tree.entries import Entry, Folder
 from penncloud.services.files.tree.lookups import Locator, read_entries
 
 RESULTS: Final = ResultKind("file", tr("Files"), "file", page="/file/search")
@@ -71,7 +72,9 @@ async def search_files(files: Files, user: str, query: SearchQuery, limit: int) 
     """Return entries whose names match, and then the newest files whose words and name together do."""
     # The first search by name reads all names. If it were cancelled, the next one would begin again.
     names: Deferred[Sequence[tuple[Folder, Entry]]] = Deferred()
-    search = files.home(user).search(query.text, limit + 1, with_hidden=not query.is_for_page)
+    search = search_names(
+        files.home(user), query.text, limit + 1, with_hidden=not query.is_for_page
+    )
     Deferred.fromCoroutine(search).chainDeferred(names)
     named = [Hit(*each) for each in await names]
     # One letter is the beginning of a word in nearly all files.
@@ -171,9 +174,7 @@ def _as_seen(mounts: _Mounts | None, folder: Folder, file: Entry) -> Hit:
     if mounts is None:
         return Hit(folder, file)
     place, mount = mounts[_share_with(mounts, folder, file.id)]
-    if place.shared == file.id:
-        return Hit(Folder(ROOT, ()), place.seen_in_root(file, mount.name))
-    return Hit(place.seen_folder(folder, mount.name), place.seen(file))
+    return Hit(*place.seen_with_folder(folder, file, mount.name))
 
 
 async def _newest_first(

@@ -7,9 +7,11 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import Number, tr, translate
+from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT, FilesError, Item
 from penncloud.services.files.writing.editing import BatchResult
+from penncloud.services.files.writing.uploads import find_uploaded
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
@@ -45,8 +47,8 @@ class Actions(FilePages):
         folder = await home.folder(request.query.text("folder"))
         name = request.query.text("name")
         entry = await home.find(folder.id, name)
-        is_stored = bool(upload) and await home.uploaded(upload) is not None
-        is_author = entry is not None and entry.author == await home.places.own.author()
+        is_stored = bool(upload) and await find_uploaded(home.own, upload) is not None
+        is_author = entry is not None and entry.author == await home.own.author()
         described = entry and describe(entry, folder.names)
         is_new = upload and (entry is None or is_stored)
         warning = await name_warning(home, [Item(folder.id, name)] if is_new else [])
@@ -74,7 +76,7 @@ class Actions(FilePages):
         warning = await name_warning(home, [entry])
         if request.wants_page:
             return see_other(request, warning.added_to(url_of(folder.names)))
-        [address] = await home.addresses([entry])
+        [address] = await addresses_of(home.places, [entry])
         described = describe(entry, folder.names, stored_by=address.owner)
         return json_response(request, {"entry": described} | warning.as_json)
 
@@ -108,7 +110,8 @@ class Actions(FilePages):
         target = await arguments.target_folder(home)
         for item in arguments.selected():
             try:
-                name = await home.free_name(target, item.name)
+                place = await home.places.place(target)
+                name = await place.tree.free_name(place.folder_id, item.name)
                 result.done.append(await home.copy(item, target, name))
             except FilesError as error:
                 result.failed.append((item, error))

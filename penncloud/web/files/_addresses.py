@@ -9,7 +9,7 @@ from __future__ import annotations
 from urllib.parse import SplitResult, parse_qs, urlencode
 
 from penncloud.platform.i18n import Size, tr
-from penncloud.services.files.home.addresses import Address, parse_address
+from penncloud.services.files.home.addresses import Address, addresses_of, parse_address
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
@@ -40,7 +40,7 @@ class Addresses(FilePages):
         query = _query(request)
         if has_viewer and not entry.is_folder:
             query = {"preview": ["1"]} | query
-        query["id"] = [each.key for each in await home.addresses([entry])]
+        query["id"] = [each.key for each in await addresses_of(home.places, [entry])]
         url = url_of((*folder.names, entry.name))
         return see_other(request, f"{url}?{urlencode(query, doseq=True, safe='/')}")
 

@@ -26,7 +26,7 @@ class Details(FilePages):
         folder, entry = await _find(request, home)
         versions = await home.versions(entry)
         owner = (await home.lookup(folder.names[:1])).owner or entry.owner
-        team = await home.team_of(folder.id)
+        team = await home.teams.containing(folder.id)
         if entry.is_folder:
             values = await activity_values(self._cloud, request.login.name, entry.id)
         else:

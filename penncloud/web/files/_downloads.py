@@ -10,8 +10,8 @@ from urllib.parse import quote
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.files.home.home import Home, share_of
-from penncloud.services.files.tree.entries import Denied, Entry, Use
+from penncloud.services.files.home.home import Home
+from penncloud.services.files.tree.entries import Denied, Entry, Use, share_of
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.formats.http_dates import http_date
 from penncloud.services.formats.media_types import media_type
@@ -61,7 +61,7 @@ async def send_content(request: WebRequest, home: Reader, entry: Entry, view: bo
         return
     if isinstance(home, Home) and (shared := share_of(entry)):
         uses: tuple[Use, ...] = () if is_viewed else ("download",)
-        request.rights.hold(partial(home.confirm_share, shared, *uses))
+        request.rights.hold(partial(home.places.confirm_share, shared, *uses))
     await request.send_all(home.read(entry, requested.start, requested.length))
 
 

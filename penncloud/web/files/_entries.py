@@ -12,7 +12,7 @@ from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.files.home.addresses import PREFIX, address_of
+from penncloud.services.files.home.addresses import PREFIX, address_of, addresses_of
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.services.files.sharing import NotYours
@@ -181,7 +181,7 @@ def describe(
 
 async def describe_found(home: Home, found: Sequence[tuple[Folder, Entry]]) -> list[dict[str, Any]]:
     """Return entries of several folders, each with its folder."""
-    addresses = await home.addresses([entry for _, entry in found])
+    addresses = await addresses_of(home.places, [entry for _, entry in found])
     return [
         describe(entry, folder.names, stored_by=address.owner)
         | {

@@ -15,10 +15,12 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
-from penncloud.services.files.home.addresses import Address, address_of, parse_address
+from penncloud.services.base.rights import Read
+from penncloud.services.files.home.addresses import Address, address_of, addresses_of, parse_address
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import list_sorted
+from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
@@ -29,6 +31,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.index import Order
 from penncloud.services.files.tree.paths import DOWNLOAD
+from penncloud.services.files.tree.tree import Tree
 from penncloud.web.core.application import json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
@@ -119,7 +122,7 @@ class FolderPages(FilePages):
         if path.endswith("/"):
             raise WebError(404, tr("There is no such folder."))
         folder = tuple(names_of(path)[:-1])
-        [address] = await home.addresses([found])
+        [address] = await addresses_of(home.places, [found])
         file = describe(found, folder, stored_by=address.owner)
         preview = await requested_preview(
             self._context, request, home, found, file, folder_url=url_of(folder)
@@ -132,7 +135,7 @@ class FolderPages(FilePages):
     async def _find(
         self, request: WebRequest, home: Home, path: str, address: Address | None
     ) -> _Page | Entry:
-        await home.read_ahead(names_of(path), DOWNLOAD)
+        await home.own.read_ahead(names_of(path), DOWNLOAD)
         found = await home.resolve(names_of(path))
         if address is not None and address != address_of(address.owner, found.id):
             raise NoSuchEntry(tr("this path leads to something else"))
@@ -196,7 +199,7 @@ class FolderPages(FilePages):
     ) -> tuple[list[_Item], str]:
         """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
         order, is_descending = _order(request)
-        stars = Favourites(home.places.own)
+        stars = Favourites(home.own)
         listing, (shared_ids, _) = await both(
             list_sorted(
                 home,
@@ -207,7 +210,7 @@ class FolderPages(FilePages):
                 limit=limit,
                 with_hidden=wants_hidden(request),
             ),
-            both(home.shared_ids(folder.id), stars.load(())),
+            both(self._shared_ids(home, folder.id), stars.load(())),
         )
         await stars.load(listing.entries)
         names = folder.names
@@ -226,6 +229,12 @@ class FolderPages(FilePages):
         for each in shared:
             each.owner_name = people[each.entry.owner].label
         return items, listing.cursor or ""
+
+    async def _shared_ids(self, home: Home, folder_id: str) -> frozenset[str]:
+        """Return `Shares.shared_ids` of the team folder in which a folder is, or else of the user."""
+        team = await home.teams.containing(folder_id)
+        tree = team.place.tree if team else home.own
+        return await self._cloud.files.share_summaries.get(tree, _read_shared_ids)
 
     async def listing(self, request: WebRequest) -> bytes:
         """Return some entries of a folder as JSON."""
@@ -248,6 +257,10 @@ class FolderPages(FilePages):
                 "cursor": cursor,
             },
         )
+
+
+async def _read_shared_ids(tree: Tree[Read]) -> frozenset[str]:
+    return await Shares(tree).shared_ids()
 
 
 def _crumbs(folder: Folder, owner: str) -> list[dict[str, str]]:

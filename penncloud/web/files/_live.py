@@ -21,10 +21,11 @@ class ShareTopic:
     _files: Files
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
-        owner = await self._files.home(session.name).owner_of_shared(parameter)
-        return (
-            None if owner is None else _ShareFeed(owner, parameter, Shares(self._files.tree(owner)))
-        )
+        place = await self._files.home(session.name).places.find_shared(parameter)
+        if place is None:
+            return None
+        owner = place.tree.user
+        return _ShareFeed(owner, parameter, Shares(self._files.tree(owner)))
 
 
 @frozen

@@ -15,7 +15,7 @@ from msgspec import Meta
 
 from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
-from penncloud.services.files.home.addresses import parse_address
+from penncloud.services.files.home.addresses import addresses_of, parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Notes, Outcome
 from penncloud.services.files.tree.entries import (
@@ -91,7 +91,7 @@ class Editor(FilePages):
                 # Scripts for release 0.4, which has no `id`, read the text from the page.
                 is_script = not address and not request.getHeader(b"sec-fetch-dest")
                 note = await self._notes(request, home).open(folder.id, name) if is_script else None
-                (address,) = await home.addresses([file])
+                (address,) = await addresses_of(home.places, [file])
                 return await user_editor(self._context, request, address, note)
         return await self._plain_page(request, home, folder, name)
 
@@ -116,7 +116,9 @@ class Editor(FilePages):
             # The choice is not stored, so the next reader would get the guess again.
             converts=bool(chosen and readings),
             own_page=f"{edit_url(folder.id, name)}&plain=1",
-            can_edit=note.entry.can_change if note else await home.can_edit(folder.id),
+            can_edit=note.entry.can_change
+            if note
+            else (await home.places.place(folder.id)).can_edit,
             has_preview=name.lower().endswith(_FORMATTED),
             limit=Size(MAX_NOTE_BYTES),
         )

@@ -6,6 +6,7 @@ from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.files.home.addresses import address_of
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.media_types import media_type
@@ -25,7 +26,9 @@ class FilePicker(FilePages):
         folder = await home.folder(query.text("folder", ROOT))
         place, cursor = await home.places.place(folder.id), None
         if text:
-            found = await home.search(text, _MAX_SHOWN, with_hidden=False, folder_id=folder.id)
+            found = await search_names(
+                home, text, _MAX_SHOWN, with_hidden=False, folder_id=folder.id
+            )
         else:
             start = query.text("from", "") or None
             listing = await list_sorted(home, folder.id, "name", cursor=start, limit=_MAX_SHOWN)

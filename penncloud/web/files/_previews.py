@@ -18,10 +18,10 @@ from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import PictureKind, Pictures
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
-from penncloud.services.files.home.addresses import Address
-from penncloud.services.files.home.home import Home, share_of
+from penncloud.services.files.home.addresses import Address, addresses_of
+from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.document_marks import is_markdown
-from penncloud.services.files.tree.entries import Denied, Entry, FileVersion
+from penncloud.services.files.tree.entries import Denied, Entry, FileVersion, share_of
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.previews import render_child
@@ -57,7 +57,7 @@ async def requested_preview(
     if query.text("preview", ""):
         if isinstance(home, Home):
             if shared := share_of(entry):
-                request.rights.hold(partial(home.confirm_share, shared))
+                request.rights.hold(partial(home.places.confirm_share, shared))
             return await _page_with_versions(
                 context, request, home, entry, file, folder_url=folder_url
             )
@@ -127,7 +127,7 @@ async def _pictures_url(
     if not is_markdown(entry.name):
         return ""
     if isinstance(home, Home):
-        [address] = await home.addresses([entry])
+        [address] = await addresses_of(home.places, [entry])
     else:
         address = Address(home.user, entry.id)
     document_id = await PastedPictures(context.cloud.documents).document_of(address)

@@ -8,6 +8,7 @@ from attrs import evolve
 
 from penncloud.services.base.text_index.highlights import highlight
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_search
+from penncloud.services.files.home.searches import recent_files
 from penncloud.services.files.word_search import search_files
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, describe_found
@@ -52,5 +53,5 @@ class SearchPages(FilePages):
     async def recent(self, request: WebRequest) -> bytes:
         """Return the page with the files that were uploaded or changed last."""
         home = self._home(request)
-        entries = await describe_found(home, await home.recent_uploads(_MAX_RECENT))
+        entries = await describe_found(home, await recent_files(home, _MAX_RECENT))
         return self._context.page(request, "files/recent.html", path="/files", entries=entries)

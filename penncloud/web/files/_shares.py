@@ -17,7 +17,6 @@ from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.files.home.home import share_of
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
 from penncloud.services.files.link_visits import LinkPasswords, confirm_link
@@ -30,7 +29,7 @@ from penncloud.services.files.shares.links import (
 )
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.sharing import NotYours
-from penncloud.services.files.tree.entries import EDITS, Entry, FilesError, Folder
+from penncloud.services.files.tree.entries import EDITS, Entry, FilesError, Folder, share_of
 from penncloud.services.files.tree.twins import find_twins
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.formats.natural_order import natural_key
@@ -141,7 +140,7 @@ class ShareDialog(FilePages):
         except NotYours:
             top = await home.lookup((*folder.names, entry.name)[:1])
             owner = (await self._cloud.people.get(top.owner)).label
-            values = {"owner": owner, "is_team": await home.team_of(top.id) is not None}
+            values = {"owner": owner, "is_team": await home.teams.containing(top.id) is not None}
             terms = (await home.places.shared(share_of(top))).terms
             values |= {"terms": terms, "last_day": last_day_of(terms.expires)}
         origin = self._context.config.lb_url.rstrip("/")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import Final
 
+from penncloud.services.files.home.addresses import find_ids
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.formats.collation import name_order
 from penncloud.web.core.application import json_response, see_other
@@ -21,11 +22,13 @@ class Stars(FilePages):
     async def page(self, request: WebRequest) -> bytes:
         """List the starred files and folders that the user can read now."""
         home = self._home(request)
-        favourites = Favourites(home.places.own)
+        favourites = Favourites(home.own)
         ids = await favourites.candidates()
         start = bisect_right(ids, request.query.text("from", ""))
         end = start + _PAGE_STARS
-        found = [x for x in await home.find_ids(ids[start:end]) if favourites.includes(x[1])]
+        found = [
+            x for x in await find_ids(home.places, ids[start:end]) if favourites.includes(x[1])
+        ]
         found.sort(key=lambda each: (not each[1].is_folder, name_order()(each[1].name)))
         return await self._context.long_page(
             request,
@@ -43,7 +46,7 @@ class Stars(FilePages):
 
     async def _mark(self, request: WebRequest, *, is_starred: bool) -> bytes:
         home = self._home(request)
-        favourites, items = Favourites(home.places.own), read_arguments(request).selected()
+        favourites, items = Favourites(home.own), read_arguments(request).selected()
         for item in items:
             entry = await existing_entry(home, item.folder, item.name)
             await favourites.mark(entry, is_favourite=is_starred)

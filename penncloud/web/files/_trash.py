@@ -30,7 +30,7 @@ class TrashActions(FilePages):
         cursor = request.query.text("from", "")
         team = await self._team(request)
         listing = await _shown_page(team or home, cursor or None)
-        teams, own = await both(home.teams.all(), home.places.own.author())
+        teams, own = await both(home.teams.all(), home.own.author())
         return self._context.page(
             request,
             "files/trash.html",

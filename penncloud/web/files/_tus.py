@@ -27,6 +27,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import EXPIRE_S, PartialUpload, PartialUploads
+from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import AlreadyStored, Changed, NameTaken, clean_name
 from penncloud.services.files.writing.uploads import NewFile
 from penncloud.services.formats.http_dates import http_date
@@ -76,7 +77,9 @@ class Tus(FilePages):
         metadata = request.getHeader("upload-metadata") or ""
         home = self._home(request)
         file = await _new_file(home, metadata)
-        destination = await home.destination(file.folder_id, file.name if file.replace else "")
+        destination = await find_destination(
+            home.places, file.folder_id, file.name if file.replace else ""
+        )
         upload = await uploads.create(size=size, metadata=metadata, destination=destination)
         has_data = request.getHeader("content-type") == _CONTENT_TYPE
         try:

@@ -21,7 +21,7 @@ from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import ROOT, AlreadyStored, Entry, FilesError, Item
 from penncloud.services.files.tree.paths import UPLOAD, Needs
-from penncloud.services.files.writing.uploads import Upload
+from penncloud.services.files.writing.uploads import FileOptions, Upload
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
@@ -62,21 +62,23 @@ class Uploads(FilePages):
         expected = query.integer("size", -1, 0, 2**62)
         folder_id, name = query.text("folder"), query.text("name")
         home = self._home(request)
-        options: dict[str, Any] = {
+        options: FileOptions = {
             "replace": replace or None,
             "keep_both": query.text("keep", "") == "both",
             "modified": modified_time(query),
-            "upload_id": upload_id(request),
         }
+        sent_id = upload_id(request)
         content = await request.load_small(INLINE_BYTES)
-        await home.read_ahead([name], UPLOAD, folder_id)
+        await home.own.read_ahead([name], UPLOAD, folder_id)
         if content is not None:
             _check_size(len(content), expected)
-            entry = await home.create_file(folder_id, name, content, **options)
+            entry = await home.create_file(folder_id, name, content, upload_id=sent_id, **options)
             return await self._stored(request, home, entry)
         try:
             size_bytes = max(expected, request.body.length or 0)
-            upload = await home.upload(folder_id, name, size_bytes=size_bytes, **options)
+            upload = await home.upload(
+                folder_id, name, size_bytes=size_bytes, upload_id=sent_id, **options
+            )
         except AlreadyStored as error:
             return await self._stored(request, home, error.entry)
         with aborted_on_error(upload):
@@ -96,7 +98,7 @@ class Uploads(FilePages):
         return see_other(request, warning.added_to(url_of(folder.names)))
 
     async def _stored(self, request: WebRequest, home: Home, entry: Entry) -> bytes:
-        await home.read_ahead([], Needs(), entry.folder)
+        await home.own.read_ahead([], Needs(), entry.folder)
         folder = await home.folder(entry.folder)
         request.setResponseCode(201)
         return json_response(request, {"entry": describe(entry, folder.names)})

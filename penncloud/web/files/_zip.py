@@ -13,8 +13,8 @@ from typing import Final
 from penncloud.platform.i18n import Number, tr, translate
 from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.rights import Read
-from penncloud.services.files.home.home import Home, list_all, share_of
-from penncloud.services.files.tree.entries import Entry
+from penncloud.services.files.home.home import Home, list_all
+from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
 from penncloud.web.core.errors import WebError
@@ -85,7 +85,7 @@ async def send_zip(
                 await pace.step()
                 if isinstance(home, Home) and not entry.is_folder and (shared := share_of(entry)):
                     await request.rights.hold_part(
-                        shared, partial(home.confirm_share, shared, "download")
+                        shared, partial(home.places.confirm_share, shared, "download")
                     )
                 content: AsyncIterator[bytes] | None = None
                 if entry.blob in small:

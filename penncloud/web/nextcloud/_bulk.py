@@ -33,6 +33,7 @@ from penncloud.services.files.tree.entries import (
     NoSuchEntry,
 )
 from penncloud.services.files.tree.paths import UPLOAD
+from penncloud.services.files.writing.uploads import FileOptions
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import Application, json_response
@@ -182,7 +183,7 @@ async def _store_file(
 ) -> Entry:
     if not path:
         raise BadName("the path is empty or not valid UTF-8")
-    await home.read_ahead(path, UPLOAD)
+    await home.own.read_ahead(path, UPLOAD)
     try:
         slot = await home.slot(path)
     except NoSuchEntry as error:
@@ -203,7 +204,7 @@ async def _store_file(
     if expected and (existing is None or expected.strip('"') not in (existing.etag, "*")):
         raise _Refused("the file has been changed in the meantime")
     await _check_locks(home, path, existing)
-    options: dict[str, Any] = {
+    options: FileOptions = {
         "replace": None if existing is None else existing.version,
         "modified": modified,
         "created": parse_time(part.text(b"x-oc-ctime")),
@@ -232,7 +233,7 @@ async def _store_file(
 
 async def _check_locks(home: Home, path: Path, existing: Entry | None) -> None:
     """Raise Locked if the file is locked. A part cannot have the token."""
-    locks = await home.locks(path)
+    locks = await home.places.locks(path)
 
     async def check() -> None:
         check_locks(await locks.all(), (), path, changes_folder=existing is None)

@@ -282,7 +282,7 @@ class SyncedFiles(DavFiles):
         """Read what the user shares, or the team if the first resource is in a team folder."""
         team = None
         if resources and (first := resources[0].entry).is_in_team_folder:
-            team = await self.home.team_of(first.id if first.is_folder else first.folder)
+            team = await self.home.teams.containing(first.id if first.is_folder else first.folder)
         tree = self.files.tree(team.group.name if team else self.user)
         self.recipients = await self.files.share_summaries.get(tree, _all_recipients)
 

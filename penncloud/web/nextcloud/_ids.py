@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 from typing import Final
 
+from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry
 from penncloud.web.core.forms import parse_number
@@ -39,4 +40,4 @@ async def find_number(files: Files, user: str, text: str) -> tuple[Folder, Entry
     number = parse_number(text)
     if number is None:
         raise NoSuchEntry("there is no such file or folder")
-    return await files.home(user).find_id_prefix(id_prefix(number))
+    return await find_id_prefix(files.home(user), id_prefix(number))

@@ -14,6 +14,7 @@ from attrs import evolve, frozen
 from penncloud.platform.long_work import paced
 from penncloud.services.base.locks import Path
 from penncloud.services.files.finding import Bounds, Query, find_latest
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import FAVOURITE, Entry, Folder
 from penncloud.web.core.application import Application
@@ -72,7 +73,7 @@ def mount_search(app: Application, dav: WebDav[SyncedFiles], files: Files) -> No
         stop = start + min(request.query.integer("limit", 5, 1, _MAX_RESULTS), _MAX_NAMES)
         home = files.home(request.login.name)
         # One more tells whether there is another page.
-        found = await home.search(request.query.text("term", ""), stop + 1)
+        found = await search_names(home, request.query.text("term", ""), stop + 1)
         return {
             "name": "Files",
             "isPaginated": True,

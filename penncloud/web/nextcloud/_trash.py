@@ -11,9 +11,9 @@ from attrs import evolve
 
 from penncloud.services.files.history.trash import Trash, TrashedEntry
 from penncloud.services.files.home.home import Home, list_all
-from penncloud.services.files.home.places import SEPARATOR
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.tree.entries import (
+    SEPARATOR,
     Entry,
     FilesError,
     FileVersion,
@@ -148,7 +148,7 @@ async def _find_trash(files: SyncedFiles, path: str) -> tuple[Team | None, str, 
     """Return the team folder if any, the id in its trash or the user's, and the path in that entry."""
     name, *names = path.strip("/").split("/")
     trash_id = name.replace("-", "/", 1)
-    team = await files.home.team_of(trash_id)
+    team = await files.home.teams.containing(trash_id)
     return team, trash_id.rpartition(SEPARATOR)[2] if team else trash_id, names
 
 

@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import Any, Final
+from typing import Final, Unpack
 
 from penncloud.services.files.home.partial_uploads import (
     ContinuedElsewhere,
@@ -23,7 +23,9 @@ from penncloud.services.files.home.partial_uploads import (
     PartialUploads,
     UploadExists,
 )
+from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import AlreadyStored, Destination, Entry, NoSuchEntry
+from penncloud.services.files.writing.uploads import FileOptions
 from penncloud.web.core.application import ErrorStatuses
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
@@ -74,7 +76,11 @@ async def _destination(files: SyncedFiles) -> Destination | None:
         parent = await files.home.lookup(path[:-1])
     except NoSuchEntry:
         return None  # The client can create the folder later.
-    return await files.home.destination(parent.id, path[-1]) if path and parent.is_folder else None
+    return (
+        await find_destination(files.home.places, parent.id, path[-1])
+        if path and parent.is_folder
+        else None
+    )
 
 
 async def _list(files: SyncedFiles, upload_id: str) -> None:
@@ -113,7 +119,7 @@ async def _finish(files: SyncedFiles, upload_id: str) -> bytes | None:
     size = _total_length(files.request)
     checksum = Checksum(files.request.getHeader("oc-checksum"))
 
-    async def join(folder_id: str, name: str, **options: Any) -> Entry:
+    async def join(folder_id: str, name: str, **options: Unpack[FileOptions]) -> Entry:
         try:
             upload = await uploads.find(upload_id)
             parts = await uploads.parts(upload)

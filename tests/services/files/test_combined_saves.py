@@ -40,7 +40,7 @@ class CombinedSavesTests(FilesCase):
         return saves
 
     def sizes(self):
-        usage = self.run_now(self.home.usage(ROOT))
+        usage = self.run_now(self.home.space.usage())
         return self.run_now(self.home.lookup(["a"])).size, usage.total
 
     def test_mutations_are_shared(self):

@@ -29,7 +29,7 @@ from penncloud.services.files.tree.entries import (
     clean_name,
     numbered_name,
 )
-from penncloud.services.files.writing.uploads import Upload
+from penncloud.services.files.writing.uploads import Upload, find_uploaded
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import PutCell, Unavailable
 from tests.harness.clouds import cloud_on
@@ -368,7 +368,7 @@ class RepeatedUploadTests(FilesCase):
         for days in (1, -2):
             self.world.time += days * DAY_S
             self.run_now(self.world.files.clean_up("ann"))
-            self.assertIsNotNone(self.run_now(self.other_server.uploaded(self.ID)))
+            self.assertIsNotNone(self.run_now(find_uploaded(self.other_server.own, self.ID)))
         for _ in range(250):
             self.run_now(
                 self.world.upload(
@@ -377,7 +377,7 @@ class RepeatedUploadTests(FilesCase):
             )
         self.world.time += 5 * DAY_S
         self.run_now(self.world.files.clean_up("ann"))
-        self.assertIsNone(self.run_now(self.home.uploaded(self.ID)))
+        self.assertIsNone(self.run_now(find_uploaded(self.home.own, self.ID)))
         self.assertEqual(len(self.columns()), 7)
 
     def version_of_many(self) -> int | None:

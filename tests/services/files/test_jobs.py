@@ -97,7 +97,7 @@ class CleanupJobTests(FilesCase):
         for column in (b"used", b"size"):
             self.run_now(self.world.table.delete(ROW, column))
         self.run_jobs(CLEANUP.delay_s)
-        self.assertEqual(self.run_now(self.home.usage(ROOT)).total, 5)
+        self.assertEqual(self.run_now(self.home.space.usage()).total, 5)
         self.assertEqual(self.run_now(self.home.root()).size, 5)
 
     def test_further_uploads_make_no_request_for_the_job(self):

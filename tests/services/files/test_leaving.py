@@ -11,6 +11,7 @@ from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.base.locks import Lock
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.favourites import Favourites
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.inheritance import CannotTransfer
 from penncloud.services.files.shares.links import NoSuchLink
@@ -75,7 +76,7 @@ class LeavingCase(FilesCase):
         await upload.write(b"from ann")
         gift = await upload.finish()
         lock = Lock("token", ("Cy's", "gift"), True, False, "", self.world.time + 600, "ann")
-        await (await ann.locks(["Cy's"])).add(lock)
+        await (await ann.places.locks(["Cy's"])).add(lock)
         for favourite in (self.plan, gift):
             await Favourites(files.as_owner("ann")).mark(favourite, is_favourite=True)
         for entry in (self.plan, self.letter, video):
@@ -178,7 +179,7 @@ class HandOverTests(LeavingCase):
         contents = [self.run_now(read(bob.read(each.of(plan)))) for each in versions]
         self.assertEqual(contents, [b"first", b"second", b"third"])
         self.assertEqual([each.modified for each in versions[1:]], [300, 400])
-        found = self.run_now(bob.search("video", 10))
+        found = self.run_now(search_names(bob, "video", 10))
         self.assertEqual([folder.names for folder, _ in found], [("ann", "Trip")])
 
     def test_shares_and_links_lead_to_the_heir(self):

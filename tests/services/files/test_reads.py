@@ -102,7 +102,7 @@ class ReadAheadTests(FilesCase):
         cache = RowCache("test", self.world.table, 10_000, self.world.environment.now)
         ahead = self.world.files.for_request().home("ann")
         self.run_now(cache.get("f", lambda: self.home.find(ROOT, "f")))
-        self.run_now(ahead.read_ahead(["f"], UPLOAD))
+        self.run_now(ahead.own.read_ahead(["f"], UPLOAD))
         file = self.run_now(self.home.create_file(ROOT, "f", b"1"))
         self.assertEqual(self.run_now(cache.get("f", lambda: ahead.find(ROOT, "f"))), file)
 
@@ -114,7 +114,7 @@ class ReadAheadTests(FilesCase):
         self.run_now(self.world.files.shares("ann").share(folder, "bob", can_edit=True))
         bob = self.world.files.for_request().home("bob")
         seen = self.run_now(bob.lookup(["a"]))
-        self.run_now(bob.read_ahead(["f"], UPLOAD, seen.id))
+        self.run_now(bob.own.read_ahead(["f"], UPLOAD, seen.id))
         upload = self.run_now(bob.upload(seen.id, "f"))
         self.run_now(cloud.grants.revoke("files", "ann", folder.id, "bob"))
         self.fails(upload.finish(), NoSuchEntry)
@@ -148,7 +148,7 @@ class PurgeTests(FilesCase):
         self.assertFalse(
             [c for c in columns if c.startswith((b"e/", b"n/", b"size/", b"detached"))]
         )
-        self.assertEqual(self.run_now(self.home.usage(ROOT)).total, 0)
+        self.assertEqual(self.run_now(self.home.space.usage()).total, 0)
         return len(stepped)
 
     def test_files(self):
@@ -163,6 +163,6 @@ class PurgeTests(FilesCase):
 class RememberedColumnTests(FilesCase):
     def test_an_overlong_folder_id_is_not_kept_in_memory(self):
         entry_column.cache_clear()
-        search = self.home.free_name("x" * 1_000_000, "copy")
+        search = self.home.own.free_name("x" * 1_000_000, "copy")
         self.failureResultOf(Deferred.fromCoroutine(search), InvalidRequest)
         self.assertEqual(entry_column.cache_info().currsize, 0)

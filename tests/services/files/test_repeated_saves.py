@@ -3,6 +3,7 @@
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.files.history.recent import trim_logs
+from penncloud.services.files.home.searches import recent_files
 from penncloud.services.files.tree.changes import KEPT_RECORDS, RECENT
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.tree.following import changed_files, changed_names, last_positions
@@ -30,7 +31,7 @@ class RepeatedSavesTests(TestCase):
         await self.save("old.txt")
         await self.save("plan.md", times=KEPT_RECORDS + 20)
         for _ in range(2):
-            recent = await self.world.home.recent_uploads(5)
+            recent = await recent_files(self.world.home, 5)
             self.assertEqual([entry.name for _, entry in recent], ["plan.md", "old.txt"])
             expected = [("ann", "added", "plan.md"), ("ann", "added", "old.txt")]
             self.assertEqual(await self.activity(), expected)

@@ -2,6 +2,7 @@
 
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import Right
+from penncloud.services.files.home.upload_rights import editable_trees, find_destination
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry, ReadOnly, SharedEntry
@@ -54,13 +55,15 @@ class ReaderTests(SharedFilesCase):
             self.assertRaises(ReadOnly, result.single)
 
     async def test_cannot_use_the_owners_space_for_an_upload(self):
-        await self.refuses(ReadOnly, self.bob.destination(self.folder))
-        await self.refuses(ReadOnly, self.bob.destination(self.folder, "plan.txt"))
-        self.assertEqual(await self.bob.editable_trees(), {})
+        await self.refuses(ReadOnly, find_destination(self.bob.places, self.folder))
+        await self.refuses(ReadOnly, find_destination(self.bob.places, self.folder, "plan.txt"))
+        self.assertEqual(await editable_trees(self.bob.places), {})
 
     async def test_cannot_take_the_steps_of_a_program_that_saves(self):
-        await self.refuses(ReadOnly, self.bob.undelete_target(self.own, self.folder, "old.txt"))
-        await self.refuses(ReadOnly, self.bob.undelete_target(self.item, ROOT, "old.txt"))
+        await self.refuses(
+            ReadOnly, self.bob.transfers.undelete_target(self.own, self.folder, "old.txt")
+        )
+        await self.refuses(ReadOnly, self.bob.transfers.undelete_target(self.item, ROOT, "old.txt"))
 
     async def test_cannot_put_a_file_aside_for_saving(self):
         await self.shares.share(self.plan, "bob", can_edit=False)
@@ -149,7 +152,9 @@ class EndedRightTests(SharedFilesCase):
         await self.shares.share(self.plan, "bob", can_edit=True)
         await self.bob.delete([Item(ROOT, "plan.txt")])
         await self.accounts.set_enabled("alice", False)
-        self.assertFalse(await self.bob.undelete_target(Item(ROOT, "own.txt"), ROOT, "plan.txt"))
+        self.assertFalse(
+            await self.bob.transfers.undelete_target(Item(ROOT, "own.txt"), ROOT, "plan.txt")
+        )
 
     async def test_upload_does_not_finish_in_the_storage_of_a_former_owner(self):
         upload = await self.bob.upload(await self.share_docs(can_edit=True), "new.txt")

@@ -12,6 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.locks import Lock
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.home import Home, list_all
+from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.lifecycle.legacy import sum_used
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.aside import SAVING_S
@@ -220,13 +221,13 @@ class ProgramTests(SavingCase):
                 self.run_as(user, f"MOVE a.doc a.doc~; {middle}MOVE a.doc~ a.doc")
                 self.assertEqual(self.linked(), b"old")
                 self.assertEqual(
-                    self.run_now(self.world.files.home(user).find_id_prefix(self.file.id))[1].name,
+                    self.run_now(find_id_prefix(self.world.files.home(user), self.file.id))[1].name,
                     "a.doc",
                 )
 
     def test_lock_on_the_name_of_a_shared_file_that_was_set_aside_is_the_owners(self) -> None:
         self.run_as("bob", "MOVE a.doc a.doc~")
-        locks = self.run_now(self.world.files.home("bob").locks(["a.doc"], is_new=True))
+        locks = self.run_now(self.world.files.home("bob").places.locks(["a.doc"], is_new=True))
         self.run_now(locks.add(Lock("token", ("a.doc",), True, False, "", self.world.time + 60)))
         self.run_as("bob", "PUT a.doc")
         [lock] = self.run_now(self.world.files.held_locks("ann"))

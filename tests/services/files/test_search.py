@@ -11,6 +11,7 @@ from attrs import evolve
 
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.history.recent import trim_logs
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.name_search import NameSearch
@@ -32,7 +33,7 @@ class SearchTests(FilesCase):
 
     def search(self, query: str, limit: int = 100) -> list[str]:
         """Return the paths of the results."""
-        found = self.run_now(self.home.search(query, limit))
+        found = self.run_now(search_names(self.home, query, limit))
         return ["/".join((*folder.names, entry.name)) for folder, entry in found]
 
     def upload(self, folder: str, *names: str) -> None:
@@ -166,11 +167,11 @@ class SearchTests(FilesCase):
                     case "t" if trash_ids:
                         await home.restore(trash_ids.pop())
             limit = chance.choice((1, 20, 200))
-            found = self.run_now(home.search(name, limit))
+            found = self.run_now(search_names(home, name, limit))
             if step % 2:
                 self.world.table.rows().pop(b"file-names/ann", None)
             other = cloud_on(self.world.table, self.world.environment).files.home("ann")
-            self.assertEqual(found, self.run_now(other.search(name, limit)), step)
+            self.assertEqual(found, self.run_now(search_names(other, name, limit)), step)
 
     def test_file_that_has_left_without_a_record_takes_no_place_in_the_results(self) -> None:
         self.upload(self.turin, "a0")
@@ -262,5 +263,5 @@ class SortingTests(FilesCase):
     def test_row_is_not_changed_by_searches(self) -> None:
         self.run_now(self.world.upload(ROOT, "a", b""))
         columns = self.world.table.columns(ROW)
-        self.run_now(self.home.search("a", 10))
+        self.run_now(search_names(self.home, "a", 10))
         self.assertEqual(self.world.table.columns(ROW), columns)

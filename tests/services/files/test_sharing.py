@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.searches import recent_files
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import (
@@ -236,7 +237,7 @@ class UserShareTests(SharingCase):
         self.assertEqual(self.recent(), ["own.txt"])
 
     def recent(self) -> list[str]:
-        found = self.run_now(self.bob.recent_uploads(5))
+        found = self.run_now(recent_files(self.bob, 5))
         return ["/".join((*folder.names, entry.name)) for folder, entry in found]
 
     def test_name_is_taken(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import EXPIRE_S
+from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import ROOT, VISITOR, Destination, Item, ReadOnly
 from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import Uploads
@@ -166,7 +167,7 @@ class PartsTests(SpaceCase):
 
     def test_parts_can_replace_a_file_that_fills_the_quota(self) -> None:
         self.fill(self.home, 100)
-        destination = self.run_now(self.home.destination(ROOT, "full"))
+        destination = self.run_now(find_destination(self.home.places, ROOT, "full"))
         self.run_now(self.send_parts("ann", [50, 50], destination))
         self.run_now(self.files.partial_uploads("ann").finish("up", ROOT, "full", overwrite=True))
         self.assertEqual(self.used(), 100)

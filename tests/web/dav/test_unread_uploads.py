@@ -27,7 +27,7 @@ class UnreadUploadTests(ClientCase):
         self.assertEqual((await self.check(200, "GET", "/dav/a/b/second")).body, b"22")
         self.assertEqual((await self.ann.lookup(["a", "b", "second"])).modified, 1000)
         self.assertEqual((await self.ann.lookup(["a"])).size, 3)
-        self.assertEqual((await self.ann.usage(ROOT)).total, 3)
+        self.assertEqual((await self.ann.space.usage()).total, 3)
 
     async def test_existing_file_keeps_its_id_and_content(self):
         old = await self.ann.create_file(self.folder.id, "second", b"old")

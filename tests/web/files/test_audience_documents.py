@@ -5,6 +5,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import Alarm, EventFields
 from penncloud.services.cooperation import DOCUMENT_PATH
 from penncloud.services.files.home.addresses import parse_address
+from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import if_exists
 from tests.harness.jobs import run_due_jobs
 from tests.web.api.case import PASSWORD
@@ -30,7 +31,7 @@ class DocumentsCase(TeamCase):
             home = self.cloud.files.for_request().home(user)
             found = await if_exists(home.find_address(document))
             if found and found[1].can_change:
-                await home.destination(found[0].id, found[1].name)
+                await find_destination(home.places, found[0].id, found[1].name)
                 names.append(user)
         return " ".join(names)
 

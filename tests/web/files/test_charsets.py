@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from penncloud.services.files.documents.access import User
 from penncloud.services.files.documents.rows import HEAD
+from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.code_pages import decode_file
 from penncloud.services.previews.documents import load_reader
@@ -67,7 +68,9 @@ class CharsetTests(NotesCase):
     async def opened_by_version_0_5(self, data):
         documents = self.cloud.documents
         file = await self.home.create_file(ROOT, "a.csv", data.decode("cp1252").encode())
-        document = await documents.open_file(User("ada"), *await self.home.addresses([file]))
+        document = await documents.open_file(
+            User("ada"), *await addresses_of(self.home.places, [file])
+        )
         file = await self.home.create_file(ROOT, "a.csv", data, overwrite=True)
         row = documents.row(document.id)
         await row.mutate([HEAD.put(replace(await row.get(HEAD), etag=file.etag, codec="cp1252"))])

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.home.places import OWNERS_PER_READ
+from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.tree.entries import ROOT, Denied, Entry, NoSuchEntry
 from penncloud.web.core.forms import Form
 from penncloud.web.nextcloud._share_fields import ShareFields
@@ -54,7 +55,7 @@ class ExpiryTests(TermsCase):
         for name in ("sam", "bob"):
             await self.dav(name, 404, "GET", "docs/a.txt")
             self.assertNotIn("docs", await self.names(name))
-            self.assertEqual(await self.cloud.files.home(name).search("a.txt", 5), [])
+            self.assertEqual(await search_names(self.cloud.files.home(name), "a.txt", 5), [])
             self.assertNotIn("shared a folder", await self.words(name, "/notifications"))
 
     async def test_running_transfers_and_streams_notice_the_expiry(self):
@@ -67,7 +68,7 @@ class ExpiryTests(TermsCase):
         with self.assertRaises(NoSuchEntry):
             await upload.finish()
         with self.assertRaises(NoSuchEntry):
-            await home.confirm_share(entry_id)
+            await home.places.confirm_share(entry_id)
 
     async def test_remembered_etag_of_the_root_changes_at_the_expiry(self):
         for number in range(OWNERS_PER_READ):

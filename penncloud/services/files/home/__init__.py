@@ -4,5 +4,5 @@
 - `places`, `teams`, `team_folders`: who has which right to them
 - `upload_rights`, `partial_uploads`, `transfers`, `restored_folders`, `notes`: changes in several steps
 - `addresses`, `heirs`: the address of an entry that is the same for all users
-- `sorting`, `favourites`, `activity`: views of folders
+- `searches`, `sorting`, `favourites`, `activity`: views of folders
 """

@@ -6,17 +6,26 @@ right: each user reaches the entry through the user's own files, shares and team
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
-from penncloud.services.base.concurrency import both
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Read
-from penncloud.services.files.home.places import SEPARATOR, Places
+from penncloud.services.files.home.heirs import heirs_of
+from penncloud.services.files.home.places import Places
 from penncloud.services.files.tree.cells import is_id
-from penncloud.services.files.tree.entries import ROOT, Entry, Folder
+from penncloud.services.files.tree.entries import (
+    SEPARATOR,
+    Entry,
+    Folder,
+    NoSuchEntry,
+    share_of,
+)
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.accounts import find_account, is_valid_name
+from penncloud.services.identity.groups import find_group
 
 PREFIX: Final = "/f/"
 
@@ -45,6 +54,46 @@ def parse_address(text: str) -> Address | None:
     return Address(owner, entry_id) if is_valid_name(owner) and is_id(entry_id) else None
 
 
+async def addresses_of(places: Places, entries: Sequence[Entry]) -> Sequence[Address]:
+    """Return the lasting addresses of entries. Those within shared folders take one read together."""
+    shares = sorted({share_of(each) for each in entries if not each.owner} - {""})
+    owners = await places.own.mounts_among(shares) if shares else {}
+    return [address_of(x.owner or owners.get(share_of(x), places.own.user), x.id) for x in entries]
+
+
+async def find_address(places: Places, address: Address) -> tuple[Folder, Entry]:
+    """Return the file or folder with a lasting address, and its folder. Raises NoSuchEntry."""
+    for found in await _find_in(places, address.owner, address.entry_id):
+        return found
+    # The heir of a deleted owner has the files with the same ids.
+    table = places.trees.table
+    for heir in await heirs_of(table, address.owner):
+        for found in await _find_in(places, heir, address.entry_id):
+            return found
+    # A server of version 0.4 notes no heir. Finding one reads each sharer's tree.
+    if not any(await both(find_account(table, address.owner), find_group(table, address.owner))):
+        for found in await find_ids(places, [address.entry_id]):
+            return found
+    raise NoSuchEntry(tr("this does not exist, or is not shared with you"))
+
+
+async def _find_in(places: Places, owner: str, entry_id: str) -> Sequence[tuple[Folder, Entry]]:
+    tree = places.trees.tree(owner)
+    readable = await find_readable(places, tree, [entry_id])
+    if not any(entry.can_change for _, entry in readable):
+        shares = places.trees.shares(owner)
+        if await shares.mount_for_audience(entry_id, places.own.user):
+            return await find_readable(places, tree, [entry_id])
+    return readable
+
+
+async def find_ids(places: Places, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
+    """Return the readable entries of any owner that have these ids, with their folders."""
+    owners = sorted({places.own.user, *(await places.own.mounts()).values()})
+    found = await gather(find_readable(places, places.trees.tree(x), ids) for x in owners)
+    return [each for of_owner in found for each in of_owner]
+
+
 async def find_readable(
     places: Places, tree: Tree[Read], ids: Collection[str]
 ) -> list[tuple[Folder, Entry]]:
@@ -67,9 +116,5 @@ async def find_readable(
         if not ways:
             continue
         place = max(ways, key=lambda each: (each.right, -len(each.denied)))
-        name = locations[place.shared].name
-        if place.shared == entry.id:
-            readable.append((Folder(ROOT, ()), place.seen_in_root(entry, name)))
-        else:
-            readable.append((place.seen_folder(folder, name), place.seen(entry)))
+        readable.append(place.seen_with_folder(folder, entry, locations[place.shared].name))
     return readable

@@ -90,7 +90,7 @@ class Notes:
             # The file was written, or only renamed, after it was read.
             with suppress(Changed, NameTaken):
                 return await self._save(folder_id, name, text, etag, as_utf8)
-            self._home.forget()
+            self._home.own.forget()
         return await self._save(folder_id, name, text, etag, as_utf8)
 
     async def _save(

@@ -30,7 +30,7 @@ import contextlib
 import math
 import re
 from collections.abc import AsyncIterator, Callable
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, Unpack
 
 import msgspec
 from attrs import define
@@ -44,6 +44,7 @@ from penncloud.services.base.records import COUNTER, TEXT, digits, json_of
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.home.upload_rights import editable_trees
 from penncloud.services.files.tree.entries import (
     AlreadyStored,
     BadName,
@@ -54,7 +55,7 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.space import SHARER_IS_FULL, Space
-from penncloud.services.files.writing.uploads import find_uploaded
+from penncloud.services.files.writing.uploads import FileOptions, find_uploaded
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
     Conflict,
@@ -333,11 +334,13 @@ class PartialUploads:
             raise ContinuedElsewhere
         return Appender(upload, offset, self, self._environment.now)
 
-    async def finish(self, upload_id: str, folder_id: str, name: str, **options: Any) -> Entry:
+    async def finish(
+        self, upload_id: str, folder_id: str, name: str, **options: Unpack[FileOptions]
+    ) -> Entry:
         """Create the file from all parts and return it. Doing it again returns the same file.
 
-        `options` are those of `Home.upload`, except `upload_id` and `size_bytes`. Raises the errors of
-        `Home.upload` and `Upload.finish`, NoSuchUpload, ContinuedElsewhere, WrongSize, TooManyParts.
+        Raises the errors of `Home.upload` and `Upload.finish`, NoSuchUpload, ContinuedElsewhere, WrongSize,
+        TooManyParts.
         """
         try:
             partial = await self._exclude_others(upload_id)
@@ -501,7 +504,7 @@ class PartialUploads:
         """Return a size of at least `size_bytes` that the waiting parts can have, or raise QuotaExceeded."""
         owner, replaced_bytes = destination.owner, destination.replaced_bytes
         if not owner:
-            for _, tree in sorted((await self._home.editable_trees()).items()):
+            for _, tree in sorted((await editable_trees(self._home.places)).items()):
                 with contextlib.suppress(QuotaExceeded):
                     return await Space(tree).check(size_bytes)
         if owner in ("", self._user):
@@ -510,7 +513,7 @@ class PartialUploads:
         if usage.can_store(size_bytes):
             return usage.free + replaced_bytes
         # Only who may still edit gets to free some of the owner's space.
-        editable = (await self._home.editable_trees()).get(owner)
+        editable = (await editable_trees(self._home.places)).get(owner)
         if editable is None:
             raise QuotaExceeded(SHARER_IS_FULL)
         return await Space(editable).check(size_bytes, replaced_bytes)

@@ -20,12 +20,15 @@ from attrs import evolve, field, frozen
 from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import chunks
 from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.locks import Locks
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.aside import find_aside
 from penncloud.services.files.tree.cells import MOUNTS
 from penncloud.services.files.tree.entries import (
     EDITS,
     ROOT,
+    SEPARATOR,
     AlreadyStored,
     Changed,
     Denied,
@@ -33,6 +36,7 @@ from penncloud.services.files.tree.entries import (
     FilesError,
     Folder,
     Item,
+    Kind,
     NameTaken,
     NoSuchEntry,
     NotOwner,
@@ -41,14 +45,12 @@ from penncloud.services.files.tree.entries import (
     if_exists,
 )
 from penncloud.services.files.tree.lookups import Locator
-from penncloud.services.files.tree.paths import Needs
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import Access, Terms
 
-SEPARATOR: Final = ":"
 # The ETags of so many owners are kept together, and read again when one of them changes something.
 OWNERS_PER_READ: Final = 8
 
@@ -120,6 +122,17 @@ class Place(Generic[Checked]):
         path = ((self.shared, name), *folder.path[below:])
         return Folder(self.seen_id(folder.id), tuple((self.seen_id(i), n) for i, n in path))
 
+    def seen_on_path(self, entry: Entry, names: Sequence[str]) -> Entry:
+        """Return the entry at a path as the user sees it. A shared one in the root has a name of its own."""
+        is_in_root = self.shared and len(names) == 1
+        return self.seen_in_root(entry, names[0]) if is_in_root else self.seen(entry)
+
+    def seen_with_folder(self, folder: Folder, entry: Entry, name: str) -> tuple[Folder, Entry]:
+        """Return a folder and its entry as the user sees them. `name` is that of the share in the root."""
+        if entry.id == self.shared:
+            return Folder(ROOT, ()), self.seen_in_root(entry, name)
+        return self.seen_folder(folder, name), self.seen(entry)
+
     def seen_result(self, result: BatchResult) -> BatchResult:
         return evolve(
             result,
@@ -165,13 +178,7 @@ class Places:
     """The places of one user, whose tree is `own`."""
 
     own: Tree[Manage]
-    _trees: Trees
-
-    async def read_ahead(self, folder_id: str, names: Sequence[str], needs: Needs) -> None:
-        """Load a path that begins in a folder, if the trees are those of a request. See `paths`."""
-        if self._trees.storage.paths is not None:
-            shared, _, own_id = folder_id.rpartition(SEPARATOR)
-            await self._trees.storage.paths.read(self.own.user, own_id, names, needs, shared)
+    trees: Trees
 
     async def place(self, folder_id: str) -> Place[Read]:
         """Return where a folder is, if the user may read it."""
@@ -187,13 +194,40 @@ class Places:
         """Return the shared folder, or the one of a shared file. Raises NoSuchEntry if access has ended."""
         owner, user = await self.own.row.get(MOUNTS[shared]), self.own.user
         if owner is not None:
-            access = await self._trees.grants.access(FILES, owner, shared, user)
+            access = await self.trees.grants.access(FILES, owner, shared, user)
             if access.right:
-                return Place.of_share(self._trees.tree(owner, user), shared, access)
+                return Place.of_share(self.trees.tree(owner, user), shared, access)
         raise NoSuchEntry(tr("this is no longer shared with you"))
 
     async def find_shared(self, shared: str) -> Place[Read] | None:
         return await if_exists(self.shared(shared))
+
+    async def confirm_share(self, shared: str, *uses: Use) -> None:
+        """Raise FilesError if a result of `share_of` has ended or denies a use. Nothing is read ahead."""
+        trees = self.trees.direct
+        (await Places(trees.as_owner(self.own.user), trees).shared(shared)).check(*uses)
+
+    async def walk(
+        self, names: Sequence[str], kind: Kind | None = None
+    ) -> tuple[Place[Read], Folder, Entry]:
+        """Follow a path from the root, if given to an entry of this kind.
+
+        Return the place and entry in the tree of its owner, and its last folder as the user sees it.
+        """
+        _, entry = await self.own.walk(names[:1], ROOT, kind if len(names) == 1 else "folder")
+        if entry is None:
+            raise NoSuchEntry(tr("there is no such file or folder"))
+        top_name = entry.name
+        place = Place.of_owner(self.own, ROOT)
+        if entry.owner:
+            place = await self.shared(entry.id)
+            _, entry = await place.tree.find_id(entry.id)
+        path = [(place.seen_id(entry.id), top_name)] if entry.is_folder else []
+        if len(names) > 1:
+            below, found = await place.tree.walk(names[1:], entry.id, kind)
+            path += [(place.seen_id(each), name) for each, name in below.path]
+            entry = found or entry
+        return place, Folder(path[-1][0] if path else ROOT, tuple(path)), entry
 
     async def read_shared(self, mounts: Mapping[str, str]) -> dict[str, tuple[Place[Read], Entry]]:
         """Return the entries that the user can see by their ids, as they are in the trees of their owners.
@@ -203,11 +237,11 @@ class Places:
         by_owner = defaultdict(list)
         for entry_id, owner in mounts.items():
             by_owner[owner].append(entry_id)
-        trees = [self._trees.tree(owner, self.own.user) for owner in by_owner]
+        trees = [self.trees.tree(owner, self.own.user) for owner in by_owner]
         accesses, entries = await both(
-            self._trees.grants.accesses(FILES, by_owner, self.own.user),
+            self.trees.grants.accesses(FILES, by_owner, self.own.user),
             gather(
-                self._trees.memory.shared_entries.read(tree, by_owner[tree.user]) for tree in trees
+                self.trees.memory.shared_entries.read(tree, by_owner[tree.user]) for tree in trees
             ),
         )
         return {
@@ -222,7 +256,7 @@ class Places:
         by_owner = defaultdict(list)
         for entry_id, owner in (await self.own.mounts()).items():
             by_owner[owner].append((entry_id, owner))
-        direct, cache = Places(self.own, self._trees.direct), self._trees.memory.shared_etags
+        direct, cache = Places(self.own, self.trees.direct), self.trees.memory.shared_etags
         parts = [
             tuple(mount for owner in owners for mount in by_owner[owner])
             for owners in chunks(sorted(by_owner), OWNERS_PER_READ)
@@ -274,6 +308,17 @@ class Places:
 
         return [entry and see(entry) for entry in entries]
 
+    async def seen_one(self, place: Place[Read], entry: Entry) -> Entry | None:
+        """Return an entry as the user sees it, or None if it is shared and access has ended."""
+        if not entry.owner:
+            return place.seen(entry)
+        try:
+            place = await self.shared(entry.id)
+            _, original = await place.tree.find_id(entry.id)
+        except NoSuchEntry:
+            return None
+        return place.seen_in_root(await place.tree.with_size(original), entry.name)
+
     async def locate(self, item: Item) -> tuple[Place[Read], Item]:
         """Return where an entry is stored. For a shared one in the root, that is a folder of its owner."""
         place = await self.place(item.folder)
@@ -284,6 +329,29 @@ class Places:
                 _, original = await place.tree.find_id(entry.id)
                 return place, evolve(item, folder=original.folder, name=original.name)
         return place, evolve(item, folder=place.folder_id)
+
+    async def locks(self, names: Sequence[str], *, is_new: bool = False) -> Locks:
+        """Return the locks for a path, which need not exist: those of the owner of its files.
+
+        is_new: a file will be created at the path. It may take the place of a shared one that was set aside.
+        """
+        kind: Kind | None = "folder" if len(names) > 1 else None
+        entry = await self.own.find(ROOT, names[0], kind) if names else None
+        if is_new and entry is None and len(names) == 1:
+            aside = await find_aside(
+                self.own, ROOT, names[0], await self.own.author(), self.own.now()
+            )
+            if aside is not None and await self.find_shared(aside.entry.id):
+                entry = aside.entry
+        place = await self.find_shared(entry.id) if entry and entry.owner else None
+        found = await if_exists(place.tree.find_id(place.shared)) if place else None
+        # The name of a shared entry that the user cannot see at present is free.
+        if place is None or found is None:
+            return self.trees.locks(self.own.user, can_edit=True)
+        folder, original = found
+        root = (*folder.names, original.name)
+        can_lock = place.can_edit and "change" not in place.denied
+        return self.trees.locks(place.tree.user, root, (names[0],), can_edit=can_lock)
 
     async def release_name(self, folder_id: str, name: str) -> None:
         """If a shared entry that the user cannot see at present has this name, give it a numbered one."""

@@ -11,10 +11,10 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Edit, Manage, Read, Right
 from penncloud.services.files.history.trash import Trash, TrashedEntry, TrashPage
-from penncloud.services.files.home.places import Place
+from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.home.restored_folders import restore_and_reunite
-from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import (
+    SEPARATOR,
     Entry,
     NoSuchEntry,
     NotOwner,
@@ -93,14 +93,13 @@ class Team:
 
 @frozen
 class Teams:
-    """The team folders of the user whose tree is `_own`. Having a share of one is no membership."""
+    """The team folders of a user. Having a share of one is no membership."""
 
-    _own: Tree[Read]
-    _trees: Trees
+    _places: Places
 
     async def all(self) -> list[Team]:
         """Return them in the order of the groups' names."""
-        mounts = await self._own.mounts()
+        mounts = await self._places.own.mounts()
         groups = sorted(owner for each, owner in mounts.items() if is_team_folder_id(each))
         return await self._read(groups) if groups else []
 
@@ -115,11 +114,17 @@ class Teams:
         teams = await self._read([place.tree.user]) if is_team_folder_id(place.shared) else []
         return teams[0] if teams else None
 
+    async def containing(self, folder_id: str) -> Team | None:
+        """Return the team folder in which a folder, or a deleted entry, is if the user is a member."""
+        shared, _, _ = folder_id.rpartition(SEPARATOR)
+        place = await self._places.find_shared(shared) if is_team_folder_id(shared) else None
+        return None if place is None else await self.at(place)
+
     async def _read(self, names: Sequence[str]) -> list[Team]:
-        user, trees = self._own.user, self._trees
+        user, trees = self._places.own.user, self._places.trees
         groups, mounts = await both(
-            gather(find_group(self._own.table, name) for name in names),
-            Locator(self._own).locations(list(map(team_folder_id, names))),
+            gather(find_group(self._places.own.table, name) for name in names),
+            Locator(self._places.own).locations(list(map(team_folder_id, names))),
         )
         teams = []
         for group in filter(None, groups):

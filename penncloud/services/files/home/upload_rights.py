@@ -2,21 +2,64 @@
 
 from __future__ import annotations
 
-from typing import Any
+from functools import partial
+from typing import Unpack
 
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.blobs import BlobRef, BlobWriter
+from penncloud.services.base.blobs import INLINE_BYTES, BlobRef, BlobWriter
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.home.transfers import Transfers
-from penncloud.services.files.tree.entries import ROOT, Entry, Item, NoSuchEntry, clean_name
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    Destination,
+    Entry,
+    Item,
+    NameTaken,
+    NoSuchEntry,
+    clean_name,
+)
 from penncloud.services.files.tree.paths import UPLOAD
-from penncloud.services.files.writing.uploads import NewFile, Upload, Uploads
+from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.uploads import (
+    FileOptions,
+    NewFile,
+    Upload,
+    Uploads,
+    upload_whole,
+)
 
 
-async def start_upload(places: Places, folder_id: str, name: str, **options: Any) -> Upload:
+async def find_destination(places: Places, folder_id: str, name: str = "") -> Destination:
+    """Return whose space a new file takes. `name` is given if it may replace a file. Raises ReadOnly."""
+    if not name:
+        return Destination((await places.place(folder_id)).require(Edit).tree.user)
+    await places.release_name(folder_id, name)
+    place, item = await places.locate(Item(folder_id, name))
+    place.require(Edit)
+    replaced = await place.tree.find(item.folder, item.name)
+    place.check("add" if replaced is None else "change")
+    return Destination(place.tree.user, 0 if replaced is None else replaced.size)
+
+
+async def editable_trees(places: Places) -> dict[str, Tree[Edit]]:
+    """Return by their names the trees of the owners who let this user change some of their files."""
+    shared = await places.read_shared(await places.own.mounts())
+    return {x.tree.user: x.require(Edit).tree for x, _ in shared.values() if x.can_edit}
+
+
+async def start_upload(
+    places: Places,
+    folder_id: str,
+    name: str,
+    *,
+    upload_id: str = "",
+    size_bytes: int = 0,
+    is_at_hand: bool = False,
+    **options: Unpack[FileOptions],
+) -> Upload:
     """Call `Uploads.start` in the tree of the owner of a folder, or of a shared file in the root."""
     if folder_id == ROOT:
         await places.release_name(ROOT, name)
@@ -31,10 +74,43 @@ async def start_upload(places: Places, folder_id: str, name: str, **options: Any
     uploads = Uploads(place.require(Edit).tree)
     if place.denied:
         await _check_upload(place, item, may_replace)
+    store = None
     if place.shared:
-        options["store"] = _SharedTarget(places, place, name if folder_id == ROOT else "").store
+        store = _SharedTarget(places, place, name if folder_id == ROOT else "").store
     with place.errors_as_seen():
-        return await uploads.start(item.folder, item.name, **options)
+        return await uploads.start(
+            item.folder,
+            item.name,
+            upload_id=upload_id,
+            size_bytes=size_bytes,
+            is_at_hand=is_at_hand,
+            store=store,
+            **options,
+        )
+
+
+async def upload_content(
+    places: Places,
+    folder_id: str,
+    name: str,
+    content: bytes,
+    upload_id: str,
+    **options: Unpack[FileOptions],
+) -> Entry:
+    """Store a file. Up to `INLINE_BYTES` need one write, unless they replace a shared file in the root."""
+    is_small = len(content) <= INLINE_BYTES
+    if is_small and not (place := (await places.place(folder_id)).require(Edit)).denied:
+        try:
+            with place.errors_as_seen():
+                file = await Uploads(place.tree).create_file(
+                    place.folder_id, name, content, upload_id=upload_id, **options
+                )
+            return place.seen(file)
+        except NameTaken as error:
+            if not error.entry.owner:
+                raise
+    start = partial(start_upload, places, folder_id, name, upload_id=upload_id, **options)
+    return await upload_whole(start, content)
 
 
 @frozen
@@ -51,9 +127,9 @@ class _SharedTarget:
         """Call `Uploads.store`, if the user still may."""
         places, place = self._places, self._place
         if self._root_name:
-            await places.read_ahead(ROOT, [self._root_name], UPLOAD)
+            await places.own.read_ahead([self._root_name], UPLOAD)
         else:
-            await places.read_ahead(place.seen_id(file.folder_id), [file.name], UPLOAD)
+            await places.own.read_ahead([file.name], UPLOAD, place.seen_id(file.folder_id))
         current = await places.shared(place.shared)
         if current.tree.user != place.tree.user:
             raise NoSuchEntry(tr("this has another owner now"))

@@ -26,6 +26,7 @@ from penncloud.services.files.documents.unsaved import document_rows, unsaved_co
 from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.home.favourites import Favourites, is_shared
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import ROOT, Entry, NoSuchEntry, numbered_name
 from penncloud.services.files.tree.tree import Tree
@@ -110,7 +111,7 @@ async def _shared_favourites(home: Home, favourites: Favourites) -> list[str]:
     paths = []
     for entry_id in favourites.ids:
         with suppress(NoSuchEntry):
-            folder, entry = await home.find_id_prefix(entry_id)
+            folder, entry = await find_id_prefix(home, entry_id)
             if is_shared(entry):
                 paths.append("/".join((*folder.names, entry.name)))
     return paths

@@ -23,6 +23,8 @@ from penncloud.services.base.rights import NotAllowed
 
 # Id of the folder that contains everything else.
 ROOT: Final = "root"
+# In the id `SHARED:ID` of a folder that a user sees through a share, see `home.places`.
+SEPARATOR: Final = ":"
 # The actor who uses a link. No user has this name.
 VISITOR: Final = Identity("*")
 MAX_PROPERTIES_BYTES: Final = 16 * 1024
@@ -357,3 +359,10 @@ def numbered_name(name: str, number: int | str, kind: Kind = "file") -> str:
     suffix = f" ({number}){dot}{extension}"
     max_stem_bytes = MAX_NAME_BYTES - len(suffix.encode())
     return stem.encode()[:max_stem_bytes].decode(errors="ignore") + suffix
+
+
+def share_of(entry: Entry) -> str:
+    """Return the id of the shared file or folder through which a `Home` has returned an entry, or ""."""
+    if entry.owner:
+        return entry.id.partition(SEPARATOR)[0]
+    return entry.folder.rpartition(SEPARATOR)[0]

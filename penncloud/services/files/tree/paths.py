@@ -39,7 +39,7 @@ from penncloud.services.files.tree.cells import (
     entry_column,
     is_id,
 )
-from penncloud.services.files.tree.entries import ROOT, BadName, Entry, clean_name
+from penncloud.services.files.tree.entries import ROOT, BadName, clean_name
 from penncloud.services.files.tree.folder_sizes import ROOT_COLUMNS, SIZES, size_columns
 from penncloud.services.files.tree.path_hints import Hint, OwnerHint, PathHints
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
@@ -236,10 +236,6 @@ class PathReader:
         owner = mount.value if mount else None
         if owner and (guess is None or (guess.owner, guess.id) != (owner, shared)):
             await self._read_shared(user, owner, shared, names, needs, folder_id=folder_id)
-
-    def remember(self, owner: str, entry: Entry) -> None:
-        """Note an entry that the request has written."""
-        self.hints.remember(owner, entry)
 
     def forget(self) -> None:
         """Drop what was loaded, because time passes."""

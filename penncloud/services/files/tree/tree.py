@@ -39,6 +39,7 @@ from penncloud.services.files.tree.changes import CHANGES, RECENT, has_only_chan
 from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.entries import (
     ROOT,
+    SEPARATOR,
     BadName,
     Changed,
     Entry,
@@ -63,7 +64,7 @@ from penncloud.services.files.tree.folder_sizes import (
     with_sizes,
 )
 from penncloud.services.files.tree.index import INDEX
-from penncloud.services.files.tree.paths import PathReader
+from penncloud.services.files.tree.paths import Needs, PathReader
 from penncloud.services.files.tree.reading import Contents
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
 from penncloud.services.formats import base64url
@@ -435,11 +436,17 @@ class Tree(Generic[Checked]):
         """Return the row for changes that need no cleanup."""
         return self._row
 
+    async def read_ahead(self, names: Sequence[str], needs: Needs, folder_id: str = ROOT) -> None:
+        """Load a path as the owner sees it, if this is the tree of a request. See `paths`."""
+        if self.storage.paths is not None:
+            shared, _, own_id = folder_id.rpartition(SEPARATOR)
+            await self.storage.paths.read(self.user, own_id, names, needs, shared)
+
     def remember(self, *written: Entry) -> None:
         """Let later requests read the paths of these entries ahead."""
         if self.storage.paths is not None:
             for entry in written:
-                self.storage.paths.remember(self.user, entry)
+                self.storage.paths.hints.remember(self.user, entry)
 
     def forget(self) -> None:
         """Drop what was read ahead. This is needed after waiting for anything."""

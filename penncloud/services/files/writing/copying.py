@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import aclosing, suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple, Unpack
 
 from attrs import define, field
 
@@ -21,7 +21,7 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.space import Space
-from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.files.writing.uploads import FileOptions, Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
 
 
@@ -73,16 +73,15 @@ class Copier:
             (await Editor(self.target).delete([Item(target_id, name)])).single()
         return await self._copy_entry(entry, target_id, name)
 
-    async def copy_file(self, original: Entry, target_id: str, name: str, **options: Any) -> Entry:
-        """Copy a file. `options` are further fields of `NewFile`."""
+    async def copy_file(
+        self, original: Entry, target_id: str, name: str, **options: Unpack[FileOptions]
+    ) -> Entry:
+        """Copy a file with its time, checksum and properties."""
+        options["modified"] = original.modified
+        options["checksum"] = original.checksum
+        options["properties"] = original.properties
         upload = await Uploads(self.target).start(
-            target_id,
-            name,
-            modified=original.modified,
-            checksum=original.checksum,
-            size_bytes=original.size,
-            properties=original.properties,
-            **options,
+            target_id, name, size_bytes=original.size, **options
         )
         try:
             async with aclosing(self.source.read(original)) as pieces:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Final, TypedDict, Unpack
 
 import msgspec
 from attrs import define, evolve, frozen
@@ -104,6 +104,23 @@ class NewFile:
     is_typed: bool = False  # see `Entry`
 
 
+class FileOptions(TypedDict, total=False):
+    """The fields of `NewFile` that callers set as keyword arguments."""
+
+    replace: int | None
+    overwrite: bool
+    keep_both: bool
+    modified: float | None
+    checksum: str
+    created: float | None
+    properties: dict[str, str] | None
+    backup: Backup | None
+    operations: Sequence[SubOperation]
+    must_replace: bool
+    keeps_version: bool
+    is_typed: bool
+
+
 # Has the arguments of `Uploads.store`.
 Store = Callable[[NewFile, str, BlobRef, BlobWriter], Awaitable[Entry]]
 
@@ -125,9 +142,9 @@ class Uploads:
         size_bytes: int = 0,
         is_at_hand: bool = False,
         store: Store | None = None,
-        **options: Any,
+        **options: Unpack[FileOptions],
     ) -> Upload:
-        """Start an upload. The file becomes visible with `Upload.finish`. `options` are fields of `NewFile`.
+        """Start an upload. The file becomes visible with `Upload.finish`.
 
         `upload_id`, up to 64 letters and digits, is chosen by the client for this upload, so that repeating
         the upload does not create a second file. `size_bytes` is the size of the file, if it is known.
@@ -153,7 +170,13 @@ class Uploads:
         )
 
     async def create_file(
-        self, folder_id: str, name: str, content: bytes, *, upload_id: str = "", **options: Any
+        self,
+        folder_id: str,
+        name: str,
+        content: bytes,
+        *,
+        upload_id: str = "",
+        **options: Unpack[FileOptions],
     ) -> Entry:
         """Create a file of up to `INLINE_BYTES` with one mutation.
 
@@ -164,14 +187,23 @@ class Uploads:
         blob = self._tree.blobs.create_inline(self._tree.writable_row(), content)
         return await self.store(file, upload_id, blob.ref, blob)
 
-    async def write_file(self, folder_id: str, name: str, content: bytes, **options: Any) -> Entry:
+    async def write_file(
+        self,
+        folder_id: str,
+        name: str,
+        content: bytes,
+        *,
+        upload_id: str = "",
+        **options: Unpack[FileOptions],
+    ) -> Entry:
         """Like `create_file`, for a content of any size."""
         if len(content) <= INLINE_BYTES:
-            return await self.create_file(folder_id, name, content, **options)
-        return await upload_whole(partial(self.start, folder_id, name, **options), content)
+            return await self.create_file(folder_id, name, content, upload_id=upload_id, **options)
+        start = partial(self.start, folder_id, name, upload_id=upload_id, **options)
+        return await upload_whole(start, content)
 
     async def create_unread(
-        self, hint: UploadHint, name: str, content: bytes, **options: Any
+        self, hint: UploadHint, name: str, content: bytes, **options: Unpack[FileOptions]
     ) -> Entry | None:
         """Like `create_file` for a name that is probably free, without reading the tree.
 
@@ -218,10 +250,8 @@ class Uploads:
     async def _store_unless_stored(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
-        paths = self._tree.storage.paths
         try:
-            if paths is not None:
-                await paths.read(self._tree.user, file.folder_id, [file.name], UPLOAD)
+            await self._tree.read_ahead([file.name], UPLOAD, file.folder_id)
             entry = await self._publish(file, upload_id, content, uploaded)
         except _REFUSALS:
             # Repeated uploads are rare, so the mark is read only after a refusal.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import cached_property
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, Unpack
 
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.concurrency import gather
@@ -30,6 +30,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.paths import CHANGE, DOWNLOAD, PLAIN_DOWNLOAD, UPLOAD, Needs
 from penncloud.services.files.writing.space import Space
+from penncloud.services.files.writing.uploads import FileOptions
 from penncloud.services.identity.quotas import Usage
 from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import sentence
@@ -85,7 +86,7 @@ class DavFiles(ResourceTree[File]):
 
     @cached_property
     def favourites(self) -> Favourites:
-        return Favourites(self.home.places.own)
+        return Favourites(self.home.own)
 
     # Reading
 
@@ -96,14 +97,14 @@ class DavFiles(ResourceTree[File]):
         )
 
     def forget(self) -> None:
-        self.home.forget()
+        self.home.own.forget()
 
     async def lookup(self, path: Path) -> File:
-        await self.home.read_ahead(path, self._needs)
+        await self.home.own.read_ahead(path, self._needs)
         return File.at(path, await self.home.lookup(path))
 
     async def target(self, path: Path) -> Target[File] | None:
-        await self.home.read_ahead(path, self._needs)
+        await self.home.own.read_ahead(path, self._needs)
         slot = await if_exists(self.home.slot(path))
         if slot is None:
             return None
@@ -117,8 +118,8 @@ class DavFiles(ResourceTree[File]):
 
     async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
         if self._needs.is_change:
-            await self.home.read_ahead(path, self._needs)
-        return await self.home.locks(path, is_new=is_new)
+            await self.home.own.read_ahead(path, self._needs)
+        return await self.home.places.locks(path, is_new=is_new)
 
     async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
         if FAVOURITE in names:
@@ -164,9 +165,12 @@ class DavFiles(ResourceTree[File]):
             top = await self.home.lookup(file.share)
             sharer, folder_id = top.owner, top.id
             needs_usage = needs_usage and top.is_folder
+        if not needs_usage:
+            return sharer, None
+        space = Space((await self.home.places.place(folder_id)).tree)
         # Only the root shows how much all features use. It is the first resource of its listing.
-        read = self.home.usage if QUOTA_USED in names and not file.path else self.home.room
-        return sharer, await read(folder_id) if needs_usage else None
+        read = space.usage if QUOTA_USED in names and not file.path else space.room
+        return sharer, await read()
 
     async def read(self, resource: File) -> None:
         await send_content(self.request, self.home, resource.entry, view=False)
@@ -178,7 +182,7 @@ class DavFiles(ResourceTree[File]):
     ) -> File:
         checksum = Checksum(self.request.getHeader("oc-checksum"))
 
-        async def create(folder_id: str, name: str, **options: Any) -> Entry:
+        async def create(folder_id: str, name: str, **options: Unpack[FileOptions]) -> Entry:
             if isinstance(content, bytes):
                 checksum.update(content)
                 checksum.check()
@@ -247,7 +251,7 @@ class DavFiles(ResourceTree[File]):
         # rclone never moves onto a file: it deletes that one first.
         is_rclone = (self.request.getHeader("user-agent") or "").startswith("rclone/")
         if is_rclone and overwrite and target.existing is None:
-            await self.home.undelete_target(item, target.parent_id, target.name)
+            await self.home.transfers.undelete_target(item, target.parent_id, target.name)
         endings = await self.cloud.sharing.ended_by_move(self.user, [item], target.parent_id)
         moved = await self.home.move([item], target.parent_id, target.name, overwrite=overwrite)
         entry = moved.single()
