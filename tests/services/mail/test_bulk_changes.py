@@ -103,7 +103,6 @@ class BulkChangesTests(TestCase):
         await self.deliver(COUNT)
         await self.deliver(3, "archive")
         await self.deliver(4, subject="other")
-        world = self.world
         await MailIndex(self.box).update()
         change = await self.change(action="move", target="archive", query="news")
         self.assertEqual(change.done, COUNT)
