@@ -1,13 +1,12 @@
-"""Main program of the fork server, a process from which the servers of a local cluster are forked.
+"""Main program of the fork server from which the servers of a local cluster are forked.
 
     python -m penncloud.deploy.fork_server AGENT_PID PADDING
 
 It has imported the code of all roles, so that the servers share this memory and start quickly. It has no
 reactor, because each server installs its own.
 
-A request is a message on the socket CHANNEL_FD: the command line `python -m MODULE ARGUMENTS` as a JSON list,
-with the descriptors for stdin, stdout and stderr. The new process answers with its pid. It is a child of the
-agent, so it keeps running if the fork server is killed. PADDING is room for its command line.
+A request on the socket CHANNEL_FD is the command line `python -m MODULE ARGUMENTS` as a JSON list, for which
+PADDING is room. The agent adopts the new process, so that keeps running if the fork server is killed.
 
 A forked server needs about 15 MB instead of 50. Gaps in the heap are filled first, because each small
 allocation in one would copy a page. The fork server ends when the installed files change, so that a restarted
@@ -21,6 +20,7 @@ import json
 import os
 import socket
 import sys
+from functools import partial
 from importlib import import_module
 from types import ModuleType
 from typing import Final
@@ -29,8 +29,9 @@ from OpenSSL import SSL
 from twisted.scripts._twistd_unix import ServerOptions
 
 import penncloud
-from penncloud.deploy.fork_client import CHANNEL_FD, MAX_MESSAGE_BYTES, READY
+from penncloud.deploy.processes import CHANNEL_FD
 from penncloud.platform.allocator import fill_gaps
+from penncloud.platform.children.fork_server import ForkServer, Task
 from penncloud.platform.process import end_with_parent, loading_code, set_command_line
 from penncloud.platform.resources import version
 
@@ -67,13 +68,22 @@ def main() -> None:
     end_with_parent(int(sys.argv[1]))
     sources = _sources()
     _import_all()
-    command = _serve(socket.socket(fileno=CHANNEL_FD), sources)
-    if command:
-        set_command_line(command)
-        _, _, name, *arguments = command
-        module = sys.modules[name]
-        sys.argv = [str(module.__file__), *arguments]
-        module.main(arguments)
+    channel = socket.socket(fileno=CHANNEL_FD)
+    ForkServer(channel, partial(_prepare, sources), keeps_children=False).serve()
+
+
+def _prepare(sources: int, request: bytes) -> Task:
+    if sources != _sources():
+        raise SystemExit("the installed program has changed")
+    return Task(partial(_run, json.loads(request)))
+
+
+def _run(command: list[str]) -> None:
+    set_command_line(command)
+    _, _, name, *arguments = command
+    module = sys.modules[name]
+    sys.argv = [str(module.__file__), *arguments]
+    module.main(arguments)
 
 
 def _import_all() -> None:
@@ -99,53 +109,6 @@ def _sources() -> int:
         for path in (f"{directory}/{name}" for name in names if name.endswith(".py")):
             total += hash((path, os.stat(path).st_mtime_ns))
     return total
-
-
-def _serve(channel: socket.socket, sources: int) -> list[str]:
-    """Handle requests until the agent closes the channel. Return an empty list.
-
-    In each new process it returns, too, with the command line.
-    """
-    channel.send(READY)
-    while True:
-        request, descriptors, _, _ = socket.recv_fds(channel, MAX_MESSAGE_BYTES, 3)
-        if not request:
-            return []
-        if sources != _sources():
-            raise SystemExit("the installed program has changed")
-        is_new_process = _fork_sibling()
-        if is_new_process:
-            channel.send(str(os.getpid()).encode())
-            channel.close()
-            for standard, descriptor in enumerate(descriptors):
-                os.dup2(descriptor, standard)
-        for descriptor in descriptors:
-            os.close(descriptor)
-        if is_new_process:
-            command: list[str] = json.loads(request)
-            return command
-
-
-def _fork_sibling() -> bool:
-    """Create a process whose parent is the agent. Return True in that process.
-
-    It is created by a child that ends immediately, so the agent, which is a subreaper, adopts it.
-    """
-    gate, opener = os.pipe()
-    middle = os.fork()
-    if middle:
-        os.close(gate)
-        os.waitpid(middle, 0)
-        os.write(opener, b".")
-        os.close(opener)
-        return False
-    if os.fork():
-        os._exit(0)
-    os.close(opener)
-    if not os.read(gate, 1):
-        os._exit(1)  # the fork server was killed
-    os.close(gate)
-    return True
 
 
 if __name__ == "__main__":

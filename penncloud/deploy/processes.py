@@ -3,29 +3,41 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import signal
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from twisted.internet.error import ProcessDone, ProcessExitedAlready, ProcessTerminated
-from twisted.internet.protocol import ProcessProtocol
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
-from twisted.python.failure import Failure
 
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server
+from penncloud.platform.children.child import MAX_ERROR_BYTES, Child
+from penncloud.platform.children.fork_client import ForkClient
+from penncloud.platform.config import Agent
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.python_children import child_environment, python_command
-from penncloud.platform.supervisor import ChildProcess, Launch, ProcessExit, Signal
+from penncloud.platform.python_children import python_command
+from penncloud.platform.supervisor import (
+    Launch,
+    ProcessExit,
+    RestartPolicy,
+    SupervisedProcess,
+)
 
+# Earlier releases run these modules after an upgrade, and look for them in command lines.
 CHILD_MODULE: Final = "penncloud.deploy.child"
 WORKER_MODULE: Final = "penncloud.taps.http_worker"
-# Size of the end of a process's output that is kept to explain why it ended.
-_OUTPUT_BYTES: Final = 4096
+FORK_SERVER_MODULE: Final = "penncloud.deploy.fork_server"
+# Descriptor of the channel in the fork server.
+CHANNEL_FD: Final = 3
+# For the command lines of servers, which contain two paths.
+_PADDING: Final = " " * 4096
 
+_START_TIMEOUT_S: Final = 30.0
 _POLL_S: Final = 0.05
 # A killed process ends at once, unless it is blocked in disk I/O.
 _KILL_TIMEOUT_S: Final = 5.0
@@ -36,99 +48,90 @@ _log = Logger()
 # -- starting ----------------------------------------------------------------------------------------
 
 
-class _ServerProtocol(ProcessProtocol):
-    def __init__(self, node_id: str, ended: Callable[[ProcessExit], None]) -> None:
+class ServerChild(Child):
+    """A child whose stderr is logged. The end of both its outputs explains its exit."""
+
+    def __init__(self, reactor: Any, node_id: str, ended: Callable[[ProcessExit], None]) -> None:
+        super().__init__(reactor, ended)
         self._id = node_id
-        self._ended = ended
-        self._output = b""
 
     def outReceived(self, data: bytes) -> None:
-        self._output = (self._output + data)[-_OUTPUT_BYTES:]
+        super().errReceived(data)
 
     def errReceived(self, data: bytes) -> None:
-        self.outReceived(data)
-        text = data[-_OUTPUT_BYTES:].decode("utf-8", "replace").rstrip()
+        super().errReceived(data)
+        text = data[-MAX_ERROR_BYTES:].decode("utf-8", "replace").rstrip()
         _log.warn("{id} stderr: {text}", id=self._id, text=text)
 
-    def processEnded(self, reason: Failure) -> None:
-        result = reason.value
-        assert isinstance(result, ProcessDone | ProcessTerminated)
-        output = self._output.decode("utf-8", "replace")
-        self._ended(ProcessExit(result.exitCode, result.signal, output))
+
+def server_arguments(layout: Layout, server: Server) -> list[str]:
+    """Return the arguments of CHILD_MODULE."""
+    return [
+        str(os.getpid()),
+        str(layout.log(server.id)),
+        f"penncloud-{server.role}",
+        "--config",
+        str(layout.configuration(server.id)),
+    ]
 
 
-class _ServerProcess:
-    """Implements `ChildProcess` with a Twisted process transport."""
+class ForkingLauncher:
+    """Runs servers in processes that a fork server creates. A `local_cluster.Launcher`.
 
-    def __init__(self, transport: Any) -> None:
-        self._transport = transport
-        self.pid: int = transport.pid
-
-    def signal(self, name: Signal) -> None:
-        with contextlib.suppress(ProcessExitedAlready):
-            self._transport.signalProcess(name)
-
-
-def spawn(
-    reactor: Any,
-    layout: Layout,
-    node_id: str,
-    command: Sequence[str],
-    ended: Callable[[ProcessExit], None],
-    *,
-    variables: Mapping[str, str] = {},
-    descriptors: Mapping[int, int] = {},
-) -> ChildProcess:
-    """Start a process in the data directory.
-
-    variables: additional environment variables.
-    descriptors: additional file descriptors that the process inherits, by their number in it.
+    While the fork server does not run, for example because it has been killed, it executes a new interpreter.
     """
-    stdin = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        transport = reactor.spawnProcess(
-            _ServerProtocol(node_id, ended),
-            command[0],
-            command,
-            env={**child_environment(os.environ), **variables},
-            path=str(layout.root),
-            childFDs={0: stdin, 1: "r", 2: "r", **descriptors},
+
+    def __init__(self, reactor: Any, layout: Layout) -> None:
+        self._reactor = reactor
+        self._layout = layout
+        self._client: ForkClient | None = None
+        policy = RestartPolicy.of(Agent())
+        self._fork_server = SupervisedProcess(
+            "fork-server", self._launch_fork_server, reactor, policy, lambda _: None
         )
-    finally:
-        os.close(stdin)
-    return _ServerProcess(transport)
 
+    async def start(self) -> None:
+        """Start the fork server and wait until it is ready, or for _START_TIMEOUT_S."""
+        self._fork_server.start()
+        deadline = self._reactor.seconds() + _START_TIMEOUT_S
+        while (
+            not (self._client and self._client.can_adopt()) and self._reactor.seconds() < deadline
+        ):
+            await deferLater(self._reactor, _POLL_S)
 
-def server_launch(
-    reactor: Any,
-    layout: Layout,
-    server: Server,
-    *,
-    prefix: Sequence[str] = (),
-    variables: Mapping[str, str] = {},
-    module: str = CHILD_MODULE,
-) -> Launch:
-    """Return a function that starts the process of `server`.
+    async def stop(self) -> None:
+        await self._fork_server.stop()
 
-    reactor: implements IReactorProcess.
-    prefix: a command that executes the rest of its arguments, such as `ip netns exec NAME`.
-    variables: additional environment variables.
-    module: the main program, with the arguments of `penncloud.deploy.child`.
-    """
+    def launch(self, server: Server) -> Launch:
+        return partial(self._launch_server, server)
 
-    def launch(ended: Callable[[ProcessExit], None]) -> ChildProcess:
-        arguments = [
-            *prefix,
-            *python_command(module),
-            str(os.getpid()),
-            str(layout.log(server.id)),
-            f"penncloud-{server.role}",
-            "--config",
-            str(layout.configuration(server.id)),
-        ]
-        return spawn(reactor, layout, server.id, arguments, ended, variables=variables)
+    def _launch_server(self, server: Server, ended: Callable[[ProcessExit], None]) -> Child:
+        child = ServerChild(self._reactor, server.id, ended)
+        command = python_command(CHILD_MODULE, *server_arguments(self._layout, server))
+        if self._client and self._client.can_adopt():
+            try:
+                self._client.adopt(child, json.dumps(command).encode())
+            except OSError as error:
+                _log.warn("the fork server does not answer: {error}", error=str(error))
+                self._fork_server.kill()
+            else:
+                return child
+        child.spawn(command, directory=str(self._layout.root))
+        return child
 
-    return launch
+    def _launch_fork_server(self, ended: Callable[[ProcessExit], None]) -> Child:
+        def spawn(channel: int) -> Child:
+            child = ServerChild(self._reactor, "fork-server", ended)
+            command = python_command(FORK_SERVER_MODULE, str(os.getpid()), _PADDING)
+            child.spawn(
+                command, directory=str(self._layout.root), descriptors={CHANNEL_FD: channel}
+            )
+            return child
+
+        if self._client:
+            self._client.close()
+        self._client = ForkClient(self._reactor, spawn)
+        return self._client.server
 
 
 # -- orphans -----------------------------------------------------------------------------------------

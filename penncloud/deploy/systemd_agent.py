@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping
 from typing import Any, Final, Protocol
 
 from attrs import frozen
-from twisted.internet.defer import Deferred
-from twisted.internet.error import ProcessDone, ProcessExitedAlready
-from twisted.internet.protocol import ProcessProtocol
-from twisted.python.failure import Failure
 
 from penncloud.deploy.agent import HostAgent
 from penncloud.deploy.agent_client import (
@@ -22,6 +17,7 @@ from penncloud.deploy.agent_client import (
 )
 from penncloud.deploy.systemd_units import unit_name
 from penncloud.deploy.topology import ROLES
+from penncloud.platform.children.child import Child
 from penncloud.platform.config import Agent, Cluster, Http, section
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -53,42 +49,17 @@ class Systemctl(Protocol):
     async def __call__(self, *arguments: str) -> str: ...
 
 
-class _SystemctlProcess(ProcessProtocol):
-    def __init__(self) -> None:
-        self.done: Deferred[str] = Deferred()
-        self._output = b""
-
-    def outReceived(self, data: bytes) -> None:
-        self._output = (self._output + data)[:_MAX_OUTPUT_BYTES]
-
-    errReceived = outReceived
-
-    def processEnded(self, reason: Failure) -> None:
-        output = self._output.decode("utf-8", "replace").strip()
-        if reason.check(ProcessDone):
-            self.done.callback(output)
-        else:
-            self.done.errback(SystemctlError(output or reason.getErrorMessage()))
-
-
 def real_systemctl(reactor: Any, program: str = SYSTEMCTL) -> Systemctl:
     """Return a function that runs `program`. It kills a call that takes longer than `_TIMEOUT_S`."""
 
     async def systemctl(*arguments: str) -> str:
-        protocol = _SystemctlProcess()
+        child = Child(reactor)
         command = [program, "--no-ask-password", "--no-pager", *arguments]
-        process = reactor.spawnProcess(protocol, program, command, env={"LC_ALL": "C"})
-
-        def kill() -> None:
-            with contextlib.suppress(ProcessExitedAlready):
-                process.signalProcess("KILL")
-
-        timer = reactor.callLater(_TIMEOUT_S, kill)
-        try:
-            return await protocol.done
-        finally:
-            if timer.active():
-                timer.cancel()
+        status = await child.run(command, {"LC_ALL": "C"}, _TIMEOUT_S)
+        output = child.output[:_MAX_OUTPUT_BYTES].decode("utf-8", "replace") + status.output
+        if status.exit_code != 0:
+            raise SystemctlError(output.strip() or f"systemctl has ended with {status.cause}")
+        return output.strip()
 
     return systemctl
 

@@ -35,12 +35,15 @@ Signal = Literal["TERM", "QUIT", "KILL", "HUP"]
 class ProcessExit:
     exit_code: int | None
     signal: int | None
-    output: str = ""  # the end of stdout and stderr
+    output: str = ""  # the end of stderr, and of a server's stdout
+
+    @property
+    def cause(self) -> str:
+        return f"signal {self.signal}" if self.signal is not None else f"exit code {self.exit_code}"
 
     def __str__(self) -> str:
-        how = f"signal {self.signal}" if self.signal is not None else f"exit code {self.exit_code}"
         lines = self.output.strip().splitlines()
-        return f"{lines[-1]} ({how})" if lines else how
+        return f"{lines[-1]} ({self.cause})" if lines else self.cause
 
 
 class ChildProcess(Protocol):

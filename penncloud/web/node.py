@@ -17,6 +17,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.children.scratch import remove_abandoned
 from penncloud.platform.config import Cluster, Http, Role, parse_address
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
@@ -30,7 +31,6 @@ from penncloud.services.health.watch import WATCH
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
-from penncloud.services.previews.scratch import remove_abandoned
 from penncloud.store.client.directory import ServerRegistration
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.server import Backend

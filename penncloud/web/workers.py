@@ -15,9 +15,6 @@ its way. Metrics have the label `worker`: in a sum, one death would look like a 
 
 from __future__ import annotations
 
-import contextlib
-import os
-import signal
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
@@ -26,25 +23,21 @@ import msgspec
 from attrs import define, field
 from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import Deferred, DeferredList, DeferredLock, FirstError, maybeDeferred
-from twisted.internet.error import ProcessExitedAlready
 from twisted.internet.interfaces import IListeningPort
-from twisted.internet.protocol import ProcessProtocol
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger, LogLevel
-from twisted.python.failure import Failure
 
 from penncloud.platform import tracing
+from penncloud.platform.children.child import Child
 from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import descriptor_of, hold_port, port_of
 from penncloud.platform.metrics import Family
-from penncloud.platform.python_children import child_environment
 from penncloud.platform.supervisor import (
     GRACE_S,
     ChildProcess,
     ProcessExit,
     RestartPolicy,
-    Signal,
     SupervisedProcess,
 )
 from penncloud.rpc.registration import Worker
@@ -62,7 +55,6 @@ _KILL_AFTER_S: Final = 9.0
 _MIN_RESTART_S: Final = 0.1
 _MAX_RESTART_S: Final = 10.0
 _STEADY_S: Final = 30.0
-_MAX_STDERR_BYTES: Final = 4096
 # Keys of [http] that only the main process uses.
 _FIXED_KEYS: Final = frozenset(
     {
@@ -96,25 +88,20 @@ class StartFailed(PennCloudError):
     """A worker exited before it served requests."""
 
 
-class _WorkerProtocol(ProcessProtocol):
+class _WorkerProcess(Child):
     """Reads the output of a worker."""
 
     def __init__(
         self,
+        reactor: Any,
         configuration: WorkerConfiguration,
         on_report: Callable[[Report], None],
         on_exit: Callable[[ProcessExit], None],
     ) -> None:
+        super().__init__(reactor, on_exit, request=msgspec.json.encode(configuration))
         self._configuration = configuration
         self._on_report = on_report
-        self._on_exit = on_exit
         self._partial_line = b""
-        self._stderr = b""
-
-    def connectionMade(self) -> None:
-        assert self.transport is not None
-        self.transport.write(msgspec.json.encode(self._configuration))
-        self.transport.closeStdin()
 
     def outReceived(self, data: bytes) -> None:
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
@@ -137,27 +124,6 @@ class _WorkerProtocol(ProcessProtocol):
         fields |= {"worker": self._configuration.number, "text": text}
         with tracing.context(event.get("request", "")):
             Logger(event.get("logger", "")).emit(level, "worker {worker}: {text}", **fields)
-
-    def errReceived(self, data: bytes) -> None:
-        self._stderr = (self._stderr + data)[-_MAX_STDERR_BYTES:]
-
-    def processEnded(self, reason: Failure) -> None:
-        status: Any = reason.value
-        output = self._stderr.decode("utf-8", "replace")
-        self._on_exit(ProcessExit(status.exitCode, status.signal, output))
-
-
-class _ChildProcess:
-    """Implements `ChildProcess` with a Twisted process transport."""
-
-    def __init__(self, transport: Any) -> None:
-        self._transport = transport
-        self.pid: int = transport.pid
-
-    def signal(self, name: Signal) -> None:
-        with contextlib.suppress(ProcessExitedAlready):
-            # Twisted does not know the name QUIT.
-            self._transport.signalProcess(signal.Signals[f"SIG{name}"])
 
 
 @define(eq=False)
@@ -337,14 +303,9 @@ class WorkerPool:
         )
         policy = RestartPolicy(_MIN_RESTART_S, _MAX_RESTART_S, _STEADY_S, role.drain_s + GRACE_S)
 
-        def launch(ended: Callable[[ProcessExit], None]) -> ChildProcess:
-            worker.last_report_s = self._reactor.seconds()
-            worker.child = self._spawn(worker, configuration, ended)
-            return worker.child
-
         worker.process = SupervisedProcess(
             f"{role.id} worker {number}",
-            launch,
+            partial(self._spawn, worker, configuration),
             self._reactor,
             policy,
             lambda process: self._state_changed(worker, process),
@@ -371,14 +332,11 @@ class WorkerPool:
             worker.is_serving = False
             ended(status)
 
-        transport = self._reactor.spawnProcess(
-            _WorkerProtocol(configuration, reported, exited),
-            self._command[0],
-            self._command,
-            env=child_environment(os.environ),
-            childFDs={0: "w", 1: "r", 2: "r", LISTENING_FD: descriptor_of(self._listening)},
-        )
-        return _ChildProcess(transport)
+        child = _WorkerProcess(self._reactor, configuration, reported, exited)
+        child.spawn(self._command, descriptors={LISTENING_FD: descriptor_of(self._listening)})
+        worker.child = child
+        worker.last_report_s = self._reactor.seconds()
+        return child
 
     def _state_changed(self, worker: _Worker, process: SupervisedProcess) -> None:
         if process.state in ("waiting", "down") and not worker.started.called:

@@ -1,5 +1,6 @@
 """The agent's process for automatic backups."""
 
+from signal import SIGKILL
 from types import SimpleNamespace
 
 from twisted.internet.defer import Deferred
@@ -18,9 +19,11 @@ class Reactor(Clock):
         super().__init__()
         self.commands, self.signals = [], []
 
-    def spawnProcess(self, protocol, program, command, env):
+    def spawnProcess(self, protocol, program, command, **options):
         self.commands.append(command)
-        protocol.makeConnection(SimpleNamespace(signalProcess=self.signals.append))
+        self.child = protocol
+        stdin = {"write": len, "closeStdin": lambda: None}
+        protocol.makeConnection(SimpleNamespace(pid=1, signalProcess=self.signals.append, **stdin))
 
 
 class BackupProcessTests(SynchronousTestCase):
@@ -37,21 +40,21 @@ class BackupProcessTests(SynchronousTestCase):
         self.reactor.advance(WAIT_S)
         self.assertEqual(self.successResultOf(first), BackupRun(True))
         calls = [self.call(may_start=False), self.call()]
-        self.process.processEnded(Failure(ProcessDone(0)))
+        self.reactor.child.processEnded(Failure(ProcessDone(0)))
         self.assertEqual([self.successResultOf(each) for each in calls], [BackupRun(False)] * 2)
         self.assertEqual((len(self.reactor.commands), self.reactor.getDelayedCalls()), (1, []))
 
     def test_failure_has_the_message_of_the_command(self):
         call = self.call()
-        self.process.errReceived(b"a warning\npenncloud: /backup: not writable\n")
-        self.process.processEnded(Failure(ProcessTerminated(2)))
+        self.reactor.child.errReceived(b"a warning\npenncloud: /backup: not writable\n")
+        self.reactor.child.processEnded(Failure(ProcessTerminated(2)))
         self.assertEqual(self.successResultOf(call).error, "/backup: not writable")
 
     def test_process_that_hangs_is_killed(self):
         self.call()
         self.reactor.advance(MAX_RUN_S)
-        self.assertEqual(self.reactor.signals, ["KILL"])
-        self.process.processEnded(Failure(ProcessTerminated(signal=9)))
+        self.assertEqual(self.reactor.signals, [SIGKILL])
+        self.reactor.child.processEnded(Failure(ProcessTerminated(signal=9)))
         self.assertIn("48 hours", self.successResultOf(self.call(may_start=False)).error)
 
     def test_restarted_agent_reports_no_success(self):

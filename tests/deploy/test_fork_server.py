@@ -10,7 +10,8 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 import penncloud
-from penncloud.deploy.fork_client import CHANNEL_FD, MODULE, READY
+from penncloud.deploy.processes import CHANNEL_FD, FORK_SERVER_MODULE
+from penncloud.platform.children.fork_server import READY
 
 
 class ForkServerTests(SynchronousTestCase):
@@ -25,7 +26,16 @@ class ForkServerTests(SynchronousTestCase):
         with other:
             command = f'exec "$@" {CHANNEL_FD}<&{other.fileno()}'
             self.process = subprocess.Popen(
-                ["bash", "-c", command, "bash", sys.executable, "-m", MODULE, str(os.getpid())],
+                [
+                    "bash",
+                    "-c",
+                    command,
+                    "bash",
+                    sys.executable,
+                    "-m",
+                    FORK_SERVER_MODULE,
+                    str(os.getpid()),
+                ],
                 env={**os.environ, "PYTHONPATH": str(self.root.absolute())},
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,

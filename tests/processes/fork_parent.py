@@ -22,9 +22,10 @@ from importlib import import_module
 from types import ModuleType
 
 from jinja2 import FileSystemBytecodeCache
+from twisted.internet.process import Process
 
 import penncloud
-from penncloud.deploy import fork_client, fork_server
+from penncloud.deploy import fork_server, processes
 from penncloud.platform.process import loading_code, set_command_line
 
 _REACTOR = "twisted.internet.reactor"
@@ -168,30 +169,30 @@ class _Standby:
     """A fork of the agent from before it has a reactor. It becomes the next fork server of the agent."""
 
     def __init__(self) -> None:
-        self._spawn = fork_client.spawn
+        self._create = processes.ServerChild
         self._channel, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._pid = os.fork()
         if self._pid == 0:
             self._channel.close()
             _exit_after(partial(self._become_fork_server, other))
         other.close()
-        fork_client.spawn = self._spawn_once
+        processes.ServerChild = self._create_once
 
-    def _spawn_once(self, reactor, *arguments, **options):
-        fork_client.spawn, self._reactor = self._spawn, reactor
-        return self._spawn(self, *arguments, **options)
+    def _create_once(self, reactor, *arguments):
+        processes.ServerChild, self._reactor = self._create, reactor
+        return self._create(self, *arguments)
 
-    def spawnProcess(self, protocol, executable, arguments, *, env, path, childFDs):
-        self._surroundings = env, path
-        return fork_client._ForkedProcess(
-            self, self._reactor, executable, arguments, env, path, protocol, childFDs=childFDs
-        )
+    def spawnProcess(self, protocol, executable, command, *, env, path, childFDs):
+        channel, pid = self._channel, self._pid
 
-    def fork(self, command, descriptors) -> int:
-        with self._channel:
-            request = json.dumps([command, *self._surroundings]).encode()
-            socket.send_fds(self._channel, [request], descriptors)
-        return self._pid
+        class Forked(Process):
+            def _fork(self, *_, fdmap):
+                request = json.dumps([command, env, path]).encode()
+                with channel:
+                    socket.send_fds(channel, [request], [fdmap[each] for each in sorted(fdmap)])
+                self.pid, self.status = pid, -1
+
+        return Forked(self._reactor, executable, command, env, path, protocol, childFDs=childFDs)
 
     def _become_fork_server(self, channel: socket.socket) -> None:
 

@@ -10,8 +10,7 @@ from urllib.request import urlopen
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy import fork_client
-from penncloud.deploy.processes import find_orphans
+from penncloud.deploy.processes import FORK_SERVER_MODULE, find_orphans
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports
 from tests.waiting import PATIENCE_S, wait_until
@@ -134,7 +133,7 @@ class UpTests(SynchronousTestCase):
     def fork_servers(self, agent: int | None) -> list[int]:
         """Return the pids of the agent's fork servers."""
         children = Path(f"/proc/{agent}/task/{agent}/children").read_text("ascii").split()
-        name = fork_client.MODULE.encode()
+        name = FORK_SERVER_MODULE.encode()
         return [int(pid) for pid in children if name in Path(f"/proc/{pid}/cmdline").read_bytes()]
 
     def memory_mb(self, pid: int | None, kind: str) -> float:

@@ -15,9 +15,9 @@ from twisted.logger import globalLogBeginner
 
 from penncloud.cli._command import DONE, FAILED, print_line
 from penncloud.deploy.child import rotated_log
-from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines
+from penncloud.deploy.processes import ForkingLauncher
 from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 
@@ -40,7 +40,7 @@ def create_cluster(environment: Environment, layout: Layout, is_single: bool) ->
 
 def _create_launcher(environment: Environment, layout: Layout, is_single: bool) -> Launcher:
     if not is_single:
-        return ForkServer(environment.reactor, layout)
+        return ForkingLauncher(environment.reactor, layout)
     # Other clusters do not need this code in the agent.
     from penncloud.taps.single import InProcessLauncher
 

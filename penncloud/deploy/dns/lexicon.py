@@ -13,16 +13,12 @@ from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
-from twisted.internet.defer import Deferred
-from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.error import ProcessExitedAlready
-from twisted.internet.protocol import ProcessProtocol
-from twisted.python.failure import Failure
 
 from penncloud.deploy.dns.lexicon_child import Answer, Request
 from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed
+from penncloud.platform.children.child import Child
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.python_children import child_environment, python_command
+from penncloud.platform.python_children import python_command
 from penncloud.services.cluster.dns_report import PROVIDERS, Provider
 
 TIMEOUT_S: Final = 30.0
@@ -55,16 +51,15 @@ class LexiconZones:
 
     async def _call(self, **fields: Any) -> Answer:
         request = Request(self._provider.name, self._options, **fields)
-        child = _Child(msgspec.json.encode(request))
+        child = Child(self._reactor, request=msgspec.json.encode(request))
         command = python_command("penncloud.deploy.dns.lexicon_child")
         title = PROVIDERS[self._provider.name].title
         timeout_s = TIMEOUT_S + TIMEOUT_PER_CHANGE_S * len(request.changes)
         try:
-            self._reactor.spawnProcess(child, command[0], command, env=self._variables())
-            output = await child.output.addTimeout(timeout_s, self._reactor)
-            answer = msgspec.json.decode(output, type=Answer)
-        except DeferredTimeout as error:
-            raise ProviderFailed(f"{title} does not answer within {timeout_s:g} s") from error
+            await child.run(command, self._variables(), timeout_s)
+            if child.has_timed_out:
+                raise ProviderFailed(f"{title} does not answer within {timeout_s:g} s")
+            answer = msgspec.json.decode(child.output, type=Answer)
         except (OSError, msgspec.DecodeError) as error:
             raise ProviderFailed(f"the process that asks {title} has failed") from error
         if answer.error:
@@ -83,7 +78,7 @@ class LexiconZones:
         }
         if self._provider.server:
             variables["AWS_ENDPOINT_URL"] = self._provider.server
-        return child_environment(variables)
+        return variables
 
 
 def _options(provider: Provider) -> dict[str, str]:
@@ -106,29 +101,3 @@ def _options(provider: Provider) -> dict[str, str]:
     elif key.isascii() and key.isprintable():
         return {"auth_token": key, "pdns_server": provider.server, "api_protocol": "rest"}
     raise ConfigurationError(f"the key must be {PROVIDERS[provider.name].key_help}")
-
-
-class _Child(ProcessProtocol):
-    """Gets the request through stdin, where other users cannot read the key."""
-
-    transport: Any
-
-    def __init__(self, request: bytes) -> None:
-        self._request = request
-        self._received = bytearray()
-        self.output: Deferred[bytes] = Deferred(self._kill)
-
-    def connectionMade(self) -> None:
-        self.transport.write(self._request)
-        self.transport.closeStdin()
-
-    def outReceived(self, data: bytes) -> None:
-        self._received += data
-
-    def processEnded(self, reason: Failure) -> None:
-        if not self.output.called:
-            self.output.callback(bytes(self._received))
-
-    def _kill(self, _: object) -> None:
-        with suppress(ProcessExitedAlready):
-            self.transport.signalProcess("KILL")

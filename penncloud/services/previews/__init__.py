@@ -5,7 +5,7 @@
 - `render_child`: the child process, which has no access to files and little memory and time
 - `images`, `texts`, `tables`, `notebooks`: what it does with images, PDF files and text
 - `text_charsets`: how it gets the chosen charset of a text, and reports an uncertain one
-- `libreoffice`, `scratch`: how it converts office files to PDF, in a directory of its own
+- `libreoffice`: how it converts office files to PDF, in a directory of its own
 - `office_dates`: how it prepares the dates of a workbook for that
 - `office_html`, `office_sheets`, `office_packages`: how it shows their text instead
 - `office_numbering`, `office_data_styles`: the numbers of their paragraphs, and the formats of ods files

@@ -24,11 +24,12 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final, NoReturn
 
+from penncloud.platform.children.scratch import OVERFULL
 from penncloud.platform.confinement import confine, missing_mechanisms
 
 # Exit codes
 CANNOT_RENDER: Final = 3
-TOO_LARGE: Final = 4
+TOO_LARGE: Final = OVERFULL
 HAS_PASSWORD: Final = 5
 OLD_FORMAT: Final = 6
 

@@ -9,12 +9,14 @@ from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, Final, Literal, Protocol
 
+from penncloud.platform.children.child import MAX_OUTPUT_BYTES, Child
 from penncloud.platform.confinement import missing_mechanisms
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import NEUTRAL, Locale, reader_locale, tr
 from penncloud.platform.i18n.locales import find_region
+from penncloud.platform.supervisor import ProcessExit
 from penncloud.services.base.fair_queue import FairQueue
-from penncloud.services.previews.forking import MAX_OUTPUT_BYTES, Child, Forker
+from penncloud.services.previews.forking import Forker
 from penncloud.services.previews.libreoffice import find_installation
 from penncloud.services.previews.render_child import (
     CANNOT_RENDER,
@@ -172,21 +174,19 @@ class Renderer:
             child = _forker_of(self._reactor).fork(kind, locale)
         except OSError as error:
             raise RenderingFailed(f"cannot start a process: {error}") from error
-        timeout = self._reactor.callLater(timeout_s, child.kill)
+        child.kill_after(timeout_s)
         try:
             await child.send(json.dumps(path).encode() + b"\n", content)
-            code = await child.wait()
+            status = await child.wait()
         except BaseException:
             child.kill()
             await child.wait()
             raise
-        finally:
-            if timeout.active():
-                timeout.cancel()
-        return _result(child, code)
+        return _result(child, status)
 
 
-def _result(child: Child, code: int | None) -> bytes:
+def _result(child: Child, status: ProcessExit) -> bytes:
+    code = -status.signal if status.signal else status.exit_code
     if len(child.output) > MAX_OUTPUT_BYTES or code in (-signal.SIGXCPU, -signal.SIGXFSZ):
         raise CannotRender(_PROBLEMS[TOO_LARGE])
     if code == 0:
@@ -195,5 +195,4 @@ def _result(child: Child, code: int | None) -> bytes:
     if code is not None and (code in _PROBLEMS or (code < 0 and code != -signal.SIGKILL)):
         raise CannotRender(_PROBLEMS.get(code, _PROBLEMS[CANNOT_RENDER]))
     reason = "its parent has failed" if code is None else f"its exit code is {code}"
-    errors = child.errors.decode("utf-8", "replace")
-    raise RenderingFailed(f"the process has no result: {reason}. {errors}".strip())
+    raise RenderingFailed(f"the process has no result: {reason}. {status.output}".strip())

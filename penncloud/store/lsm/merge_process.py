@@ -9,24 +9,18 @@ parent or the child is killed, the file is removed at the next start.
 
 from __future__ import annotations
 
-import contextlib
-import os
-import sys
 from typing import Any, Final
 
 import msgspec
 from twisted.internet.defer import Deferred
-from twisted.internet.error import ProcessDone, ProcessExitedAlready
-from twisted.internet.protocol import ProcessProtocol
-from twisted.python.failure import Failure
 
+from penncloud.platform.children.child import Child
 from penncloud.platform.errors import DiskError, DiskFull, PennCloudError
-from penncloud.platform.python_children import child_environment, python_command
+from penncloud.platform.python_children import python_command
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.merge_job import InputDamaged, Merged, MergeFailed, MergeJob, MergeRequest
 
 _CHILD: Final = "penncloud.store.lsm.merge_child"
-_MAX_ERROR_BYTES: Final = 2000
 
 
 class ChildFailed(PennCloudError):
@@ -39,7 +33,7 @@ class ProcessMerger:
     def __init__(self, reactor: Any, directory: str) -> None:
         self._reactor = reactor
         self._directory = directory
-        self._child: _ChildProtocol | None = None
+        self._child: Child | None = None
         self._stopped = False
 
     def merge(self, job: MergeJob) -> Deferred[bool]:
@@ -49,18 +43,16 @@ class ProcessMerger:
         if self._stopped:
             raise ChildFailed("the server is stopping")
         request = msgspec.msgpack.encode(MergeRequest(self._directory, job))
-        self._child = _ChildProtocol(request)
-        self._reactor.spawnProcess(
-            self._child,
-            sys.executable,
-            python_command(_CHILD),
-            env=child_environment(os.environ),
-        )
+        child = Child(self._reactor, request=request)
+        child.spawn(python_command(_CHILD))
+        self._child = child
         try:
-            data = await self._child.result
+            status = await child.wait()
         finally:
             self._child = None
-        match msgspec.msgpack.decode(data, type=Merged | InputDamaged | MergeFailed):
+        if status.exit_code != 0:
+            raise ChildFailed(f"the process has ended with {status.cause}. {status.output}".strip())
+        match msgspec.msgpack.decode(child.output, type=Merged | InputDamaged | MergeFailed):
             case InputDamaged(path, offset, reason):
                 raise TableDamaged(path, offset, reason)
             case MergeFailed(full, text):
@@ -74,36 +66,3 @@ class ProcessMerger:
         self._stopped = True
         if self._child is not None:
             self._child.kill()
-
-
-class _ChildProtocol(ProcessProtocol):
-    """Writes the request to the child's stdin. `result` fires with its stdout, or fails with ChildFailed."""
-
-    transport: Any
-
-    def __init__(self, request: bytes) -> None:
-        self.result: Deferred[bytes] = Deferred()
-        self._request = request
-        self._output = b""
-        self._errors = b""
-
-    def connectionMade(self) -> None:
-        self.transport.write(self._request)
-        self.transport.closeStdin()
-
-    def outReceived(self, data: bytes) -> None:
-        self._output += data
-
-    def errReceived(self, data: bytes) -> None:
-        self._errors = (self._errors + data)[-_MAX_ERROR_BYTES:]
-
-    def processEnded(self, reason: Failure) -> None:
-        if reason.check(ProcessDone):
-            self.result.callback(self._output)
-        else:
-            errors = self._errors.decode("utf-8", "replace")
-            self.result.errback(ChildFailed(f"{reason.getErrorMessage()} {errors}".strip()))
-
-    def kill(self) -> None:
-        with contextlib.suppress(ProcessExitedAlready):
-            self.transport.signalProcess("KILL")

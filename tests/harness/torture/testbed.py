@@ -19,11 +19,12 @@ from twisted.internet.defer import gatherResults
 
 from penncloud.deploy.configuration import to_toml
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.processes import CHILD_MODULE, server_launch
+from penncloud.deploy.processes import CHILD_MODULE, ServerChild, server_arguments
 from penncloud.deploy.topology import Server
 from penncloud.platform import config
 from penncloud.platform.plain_files import replace_file
-from penncloud.platform.supervisor import Launch, RestartPolicy, SupervisedProcess
+from penncloud.platform.python_children import python_command
+from penncloud.platform.supervisor import Launch, ProcessExit, RestartPolicy, SupervisedProcess
 from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture import clock_skew
 from tests.harness.torture.network import LoopbackNetwork, Network
@@ -174,14 +175,18 @@ class Testbed:
             variables = {clock_skew.VARIABLE: str(self._clock(server.id))}
             module = clock_skew.MODULE
         command_prefix = self._network.command_prefix(server.id)
-        return server_launch(
-            self._reactor,
-            self._layout,
-            server,
-            prefix=command_prefix,
-            variables=variables,
-            module=module,
-        )
+        command = python_command(module, *server_arguments(self._layout, server))
+
+        def launch(ended: Callable[[ProcessExit], None]) -> ServerChild:
+            child = ServerChild(self._reactor, server.id, ended)
+            child.spawn(
+                [*command_prefix, *command],
+                os.environ | variables,
+                directory=str(self._layout.root),
+            )
+            return child
+
+        return launch
 
     def _clock(self, server_id: str) -> Path:
         return self._layout.etc / f"{server_id}.clock"

@@ -9,8 +9,10 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.children.fork_client import KILL_S
 from penncloud.platform.confinement import missing_mechanisms
-from penncloud.services.previews.forking import KILL_S, Forker
+from penncloud.platform.supervisor import ProcessExit
+from penncloud.services.previews.forking import Forker
 from penncloud.services.previews.renderer import Renderer, RenderingFailed
 from tests.harness.environment import SkippingReactor
 
@@ -121,7 +123,7 @@ class ForkingTests(TestCase):
             receive(name, data)
 
         child.childDataReceived = look
-        self.assertEqual(await child.wait(), 0)
+        self.assertEqual((await child.wait()).exit_code, 0)
         self.assertRegex(statuses[0], r"NoNewPrivs:\s1\nSeccomp:\s2")
 
     if missing_mechanisms():
@@ -156,14 +158,14 @@ class ForkingTests(TestCase):
         self.reactor.parents[0].signalProcess("STOP")
         child.kill()
         self.reactor.advance(KILL_S)
-        self.assertIsNone(await child.wait())
+        self.assertEqual(await child.wait(), ProcessExit(None, None))
 
     async def test_parents_end_after_their_lifetime_and_lose_no_request(self):
         forker = Forker(self.reactor, lifetime_s=0.001)
         for _ in range(2):
             for child in [forker.fork("sizes") for _ in range(3)]:
                 await child.send(b'""\n', once(b"[]\n"))
-                self.assertEqual(await child.wait(), 0)
+                self.assertEqual((await child.wait()).exit_code, 0)
         await until(self.reactor.has_no_parent)
         self.assertGreater(len(self.reactor.parents), 1)
 

@@ -8,9 +8,9 @@ import pypdfium2
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.children.scratch import MAX_SCRATCH_BYTES, Scratch
 from penncloud.services.previews.libreoffice import component_for
 from penncloud.services.previews.renderer import CannotRender, Renderer, RenderingFailed
-from penncloud.services.previews.scratch import MAX_SCRATCH_BYTES, Scratch
 from tests.services.previews.office_files import (
     ALL_FORMATS,
     CANNOT_CONVERT,

@@ -1,4 +1,4 @@
-"""The temporary directory of a child that has to write files. `render_parent` measures and removes it."""
+"""The temporary directory of a child that has to write files. Its fork server measures and removes it."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from typing import Final
 
 MAX_SCRATCH_BYTES: Final = 512 * 1024 * 1024
 _MAX_FILES: Final = 10_000
+# The exit code that is reported for a child that has exceeded these limits.
+OVERFULL: Final = 4
 _PREFIX: Final = "penncloud-preview-"
 
 
