@@ -1,0 +1,131 @@
+"""All private names of Twisted that we use. Compare them with each new version before allowing it.
+
+A mixin stands before Twisted's class among the bases. Large parts of Twisted are imported only when they are
+used, because every server imports this module.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from operator import attrgetter
+from typing import Any
+
+from twisted.python.failure import Failure
+
+
+def _alias(name: str) -> Any:
+    """Return a property that reads and writes the attribute `name`."""
+    return property(attrgetter(name), lambda self, value: setattr(self, name, value))
+
+
+# -- HTTP -------------------------------------------------------------------------------------------
+
+
+def header_fields(headers: Any) -> dict[bytes, list[bytes]]:
+    """Return the dictionary of a `Headers`. Its public methods would check each value again."""
+    fields: dict[bytes, list[bytes]] = headers._rawHeaders
+    return fields
+
+
+def set_header_fields(headers: Any, fields: dict[bytes, list[bytes]]) -> None:
+    headers._rawHeaders = fields
+
+
+def body_decoder(
+    length: int | None,
+    on_data: Callable[[bytes], None],
+    on_end: Callable[[bytes], None],
+    on_invalid: Callable[[], None],
+) -> Callable[[bytes], None]:
+    """Return the function that takes a body of this length, or with None a chunked one.
+
+    `on_end` gets the data behind the body.
+    """
+    from twisted.web import http
+
+    if length is not None:
+        return http._IdentityTransferDecoder(length, on_data, on_end).dataReceived
+    decoder = http._ChunkedTransferDecoder(on_data, on_end)
+
+    def decode(data: bytes) -> None:
+        try:
+            decoder.dataReceived(data)
+        except http._MalformedChunkedDataError:
+            on_invalid()
+
+    return decode
+
+
+class UpgradeHook:
+    """Base of a channel on which `WebSocketResource` calls `upgrade(protocol)`."""
+
+    _protocolUpgradeForWebsockets = _alias("upgrade")
+
+
+def buffered_message_size(websocket: Any) -> int:
+    """Return how much of an incomplete message the protocol of a WebSocket holds."""
+    return len(websocket._textBuffer.data) + len(websocket._bytesBuffer.data)
+
+
+# -- mail and DNS -----------------------------------------------------------------------------------
+
+
+class LineBuffer:
+    """Mixin for `LineReceiver`."""
+
+    unread: bytes = _alias("_buffer")
+
+
+class SmtpClientState:
+    """Mixin for `ESMTPClient`."""
+
+    # A reply goes to `on_expected` if it has one of these codes, and otherwise to `on_unexpected`.
+    expected_codes = _alias("_expected")
+    on_expected = _alias("_okresponse")
+    on_unexpected = _alias("_failresponse")
+    authenticator = _alias("_authinfo")
+    is_encrypted = _alias("_tlsMode")
+    # Without it, `sentMail` is not called.
+    sender = _alias("_from")
+
+
+class LookupHook:
+    """Mixin for `ResolverBase`, whose methods then call `look_up(name, cls, type, timeout)`."""
+
+    _lookup = _alias("look_up")
+
+
+# -- TLS --------------------------------------------------------------------------------------------
+
+
+def client_tls(options: Any, host: str) -> Any:
+    """Like `optionsForClientTLS`, with `CertificateOptions` that several hosts can share."""
+    from twisted.internet._sslverify import ClientTLSOptions
+
+    return ClientTLSOptions(options._makeTLSConnection, host)
+
+
+def send_end_of_tls(transport: Any) -> None:
+    """Send close_notify, and leave the connection below open."""
+    transport.getHandle().shutdown()
+    transport._flushSendBIO()
+    transport._lostTLSConnection = True
+
+
+def abort_tls(transport: Any, reason: Failure) -> None:
+    """Abort a connection, whose protocol then learns this reason."""
+    transport._reason = reason
+    transport.abortConnection()
+
+
+# -- logs -------------------------------------------------------------------------------------------
+
+
+class LogFileHook:
+    """Mixin for `LogFile`."""
+
+    _openFile = _alias("open_file")
+
+    def open_file(self) -> None:
+        """Open the file at the start, and after each rotation."""
+        super()._openFile()  # type: ignore[misc]
