@@ -20,7 +20,6 @@ from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
-from penncloud.services.files.home.favourites import is_shared
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.service import Files
@@ -36,7 +35,16 @@ from penncloud.services.files.shares.links import (
 from penncloud.services.files.shares.share_options import UNCHANGED, Options
 from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
 from penncloud.services.files.tree.cells import is_id
-from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, FilesError, Folder, Item
+from penncloud.services.files.tree.entries import (
+    SEPARATOR,
+    Entry,
+    FilesError,
+    Folder,
+    Item,
+    is_shared,
+    share_of,
+    stored_id,
+)
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
@@ -66,10 +74,7 @@ class Origin:
         """Return an entry of the tree and its folder as the user sees them."""
         if self.team is None:
             return folder, entry
-        place, name = self.team.place, self.team.name
-        if entry.is_team_folder:
-            return Folder(ROOT, ()), place.seen_in_root(entry, name)
-        return place.seen_folder(folder, name), place.seen(entry)
+        return self.team.place.seen_with_folder(folder, entry, self.team.name)
 
 
 @frozen
@@ -124,7 +129,7 @@ class Ending:
 
 def id_of_share(entry: Entry, recipient: str) -> str:
     """Return the `Given.id` of the share of an entry, which is given as a user sees it."""
-    return f"{entry.id.rpartition(SEPARATOR)[2]}:{recipient}"
+    return f"{stored_id(entry.id)}:{recipient}"
 
 
 @frozen
@@ -145,8 +150,7 @@ class Sharing:
         if not is_shared(entry):
             return self._own(user), entry
         home = self._files.home(user)
-        top_id = (entry.id if entry.owner else entry.folder).partition(SEPARATOR)[0]
-        place = await home.places.shared(top_id)
+        place = await home.places.shared(share_of(entry))
         team, owner = await home.teams.at(place), place.tree.user
         if team is None or not team.can_edit:
             if await find_group(self._common.table, owner):
@@ -164,7 +168,7 @@ class Sharing:
                     owner=owner,
                 )
             )
-        _, stored = await place.tree.find_id(entry.id.rpartition(SEPARATOR)[2])
+        _, stored = await place.tree.find_id(stored_id(entry.id))
         return self._of_team(team), stored
 
     async def origins(self, user: str) -> list[Origin]:

@@ -28,6 +28,7 @@ from penncloud.services.files.tree.entries import (
     NoSuchEntry,
     TooDeep,
     Use,
+    stored_id,
 )
 from penncloud.services.files.tree.index import Order
 from penncloud.services.files.tree.paths import DOWNLOAD
@@ -218,7 +219,7 @@ class FolderPages(FilePages):
             _Item(
                 each,
                 names,
-                each.id.rpartition(":")[2] in shared_ids,
+                stored_id(each.id) in shared_ids,
                 stars.includes(each),
                 each.owner or owner,
             )

@@ -14,8 +14,8 @@ from xml.etree.ElementTree import Element
 from attrs import field, frozen
 
 from penncloud.services.files.finding import Bounds
-from penncloud.services.files.home.favourites import Favourites, is_shared
-from penncloud.services.files.tree.entries import FAVOURITE, Entry
+from penncloud.services.files.home.favourites import Favourites
+from penncloud.services.files.tree.entries import FAVOURITE, Entry, is_shared
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number

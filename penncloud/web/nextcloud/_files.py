@@ -18,10 +18,16 @@ from penncloud.services.base.locks import Path
 from penncloud.services.base.restoration import get_restore_id
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.photo_sizes import Size
-from penncloud.services.files.home.favourites import is_shared
 from penncloud.services.files.shares.links import LINKS
 from penncloud.services.files.shares.shares import Shares
-from penncloud.services.files.tree.entries import ROOT, Entry, NameTaken, NoSuchEntry
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    Entry,
+    NameTaken,
+    NoSuchEntry,
+    is_shared,
+    stored_id,
+)
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.media_types import media_type
@@ -128,7 +134,7 @@ async def _all_recipients(tree: Tree[Read]) -> Mapping[str, Sequence[tuple[int, 
 
 
 def _recipients(file: File, tree: SyncedFiles) -> Sequence[tuple[int, str]]:
-    return tree.recipients.get(file.entry.id.rpartition(":")[2], ())
+    return tree.recipients.get(stored_id(file.entry.id), ())
 
 
 def _share_types(file: File, tree: SyncedFiles) -> str:

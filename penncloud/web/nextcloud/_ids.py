@@ -10,7 +10,7 @@ from typing import Final
 
 from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry
+from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, stored_id
 from penncloud.web.core.forms import parse_number
 
 _DIGITS: Final = 15  # hexadecimal
@@ -21,8 +21,7 @@ def file_number(entry: Entry, user: str) -> int:
     if entry.id == ROOT:
         # Phones keep the files of several accounts in one table, so each root needs a number of its own.
         return int(hashlib.sha256(user.encode()).hexdigest()[:_DIGITS], 16)
-    own_id = entry.id.rpartition(":")[2]
-    return int(own_id[:_DIGITS], 16)
+    return int(stored_id(entry.id)[:_DIGITS], 16)
 
 
 def id_prefix(number: int) -> str:

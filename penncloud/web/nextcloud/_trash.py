@@ -13,13 +13,13 @@ from penncloud.services.files.history.trash import Trash, TrashedEntry
 from penncloud.services.files.home.home import Home, list_all
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.tree.entries import (
-    SEPARATOR,
     Entry,
     FilesError,
     FileVersion,
     Item,
     NoSuchEntry,
     ReadOnly,
+    stored_id,
 )
 from penncloud.services.identity.profiles import Persons
 from penncloud.web.core.application import ErrorStatuses
@@ -149,7 +149,7 @@ async def _find_trash(files: SyncedFiles, path: str) -> tuple[Team | None, str, 
     name, *names = path.strip("/").split("/")
     trash_id = name.replace("-", "/", 1)
     team = await files.home.teams.containing(trash_id)
-    return team, trash_id.rpartition(SEPARATOR)[2] if team else trash_id, names
+    return team, stored_id(trash_id) if team else trash_id, names
 
 
 # Versions of the file with a number, see `_ids`.

@@ -16,11 +16,11 @@ from penncloud.services.files.home.heirs import heirs_of
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import (
-    SEPARATOR,
     Entry,
     Folder,
     NoSuchEntry,
     share_of,
+    stored_id,
 )
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
@@ -45,7 +45,7 @@ class Address(NamedTuple):
 
 def address_of(owner: str, entry_id: str) -> Address:
     """Return the address for an id as it is stored, or as a user sees it."""
-    return Address(owner, entry_id.rpartition(SEPARATOR)[2])
+    return Address(owner, stored_id(entry_id))
 
 
 def parse_address(text: str) -> Address | None:

@@ -13,7 +13,7 @@ from typing import Final
 
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import Edit
-from penncloud.services.files.tree.entries import FAVOURITE, Entry, Item
+from penncloud.services.files.tree.entries import FAVOURITE, Entry, Item, is_shared, stored_id
 from penncloud.services.files.tree.index import STARRED, is_starred
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
@@ -24,11 +24,6 @@ FAVOURITES: Final = FILE_ROWS.columns(
 )
 # Up to so many favourites are read with one scan. Further ones are looked up for each entry.
 _SCANNED: Final = 1000
-
-
-def is_shared(entry: Entry) -> bool:
-    """Return whether an entry of `Home` belongs to another user."""
-    return bool(entry.owner) or ":" in entry.folder
 
 
 class Favourites:
@@ -47,7 +42,7 @@ class Favourites:
 
     def includes(self, entry: Entry) -> bool:
         """Return whether an entry is a favourite. Call `load` or `load_all` first."""
-        return _stored_id(entry) in self._marked or _has_property(entry)
+        return stored_id(entry.id) in self._marked or _has_property(entry)
 
     async def load(self, entries: Sequence[Entry]) -> None:
         """Read the marks of some entries."""
@@ -57,7 +52,8 @@ class Favourites:
             self._marked.update(page.keys())
             self._read_until = page[-1].key if page.more else None
         if self._read_until is not None:
-            unknown = [each for each in map(_stored_id, entries) if each > self._read_until]
+            ids = (stored_id(entry.id) for entry in entries)
+            unknown = [each for each in ids if each > self._read_until]
             self._marked.update(
                 compress(unknown, await row.get_many([FAVOURITES[each] for each in unknown]))
             )
@@ -75,18 +71,13 @@ class Favourites:
     async def mark(self, entry: Entry, *, is_favourite: bool) -> None:
         """Add an entry to the favourites, or remove it. Raises NoSuchEntry."""
         if is_favourite:
-            await self._tree.writable_row().mark(FAVOURITES[_stored_id(entry)])
+            await self._tree.writable_row().mark(FAVOURITES[stored_id(entry.id)])
             return
         if _has_property(entry):
             await Editor(self._tree).change(
                 Item(entry.folder, entry.name), properties={FAVOURITE: None}
             )
-        await self._tree.writable_row().delete(FAVOURITES[_stored_id(entry)])
-
-
-def _stored_id(entry: Entry) -> str:
-    # The id of a folder can begin with that of the share through which the user sees it.
-    return entry.id.rpartition(":")[2]
+        await self._tree.writable_row().delete(FAVOURITES[stored_id(entry.id)])
 
 
 def _has_property(entry: Entry) -> bool:

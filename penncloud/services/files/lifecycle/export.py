@@ -24,11 +24,11 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.comments import exported_comments
 from penncloud.services.files.documents.unsaved import document_rows, unsaved_content
 from penncloud.services.files.history.trash import all_trashed
-from penncloud.services.files.home.favourites import Favourites, is_shared
+from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.tree.entries import ROOT, Entry, NoSuchEntry, numbered_name
+from penncloud.services.files.tree.entries import ROOT, Entry, NoSuchEntry, is_shared, numbered_name
 from penncloud.services.files.tree.tree import Tree
 
 _LATEST_TIME: Final = 253_402_300_799  # the end of the year 9999

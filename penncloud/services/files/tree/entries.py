@@ -366,3 +366,13 @@ def share_of(entry: Entry) -> str:
     if entry.owner:
         return entry.id.partition(SEPARATOR)[0]
     return entry.folder.rpartition(SEPARATOR)[0]
+
+
+def is_shared(entry: Entry) -> bool:
+    """Return whether an entry of `Home` belongs to another user."""
+    return bool(entry.owner) or SEPARATOR in entry.folder
+
+
+def stored_id(seen_id: str) -> str:
+    """Return an id as it is in the tree of its owner, without the share through which a user sees it."""
+    return seen_id.rpartition(SEPARATOR)[2]

@@ -9,8 +9,7 @@ from typing import Final
 from attrs import define
 
 from penncloud.services.base.locks import Path
-from penncloud.services.files.home.favourites import is_shared
-from penncloud.services.files.tree.entries import FAVOURITE, Entry
+from penncloud.services.files.tree.entries import FAVOURITE, Entry, is_shared
 from penncloud.services.formats.http_dates import http_date, rfc_3339_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.quotas import Usage
