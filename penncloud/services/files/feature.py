@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Final, Self
+from typing import Self
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.blobs import BLOB_PREVIEWS
@@ -29,11 +29,10 @@ from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.heirs import HEIR_ROW, add_heir, remove_heir
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.lifecycle import inheritance
+from penncloud.services.files.lifecycle import inheritance, legacy
 from penncloud.services.files.lifecycle.deletion import delete_owner
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
-from penncloud.services.files.lifecycle.legacy import build_index, count_folder_sizes, count_used
 from penncloud.services.files.lifecycle.references import FileReferences
 from penncloud.services.files.lifecycle.restoring import FileRestore
 from penncloud.services.files.link_administration import FileLinks
@@ -42,15 +41,11 @@ from penncloud.services.files.search.name_search import NAME_ROWS
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX
-from penncloud.services.files.shares.links import INDEX_LINKS, LINK_INDEX, POINTER_ROWS
+from penncloud.services.files.shares.links import LINK_INDEX, POINTER_ROWS
 from penncloud.services.files.sharing import NOTICE_LIMIT
-from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
 from penncloud.services.identity.public_links import StolenLinks
 from penncloud.services.previews.renderer import Renderer
-
-_USED: Final = Migration(2, "Counts the files of version 0.2 towards the quotas.")
-_FOLDER_SIZES: Final = Migration(3, "Computes the sizes of the folders of version 0.2.")
 
 
 class FilesFeature(Feature):
@@ -108,11 +103,7 @@ class FilesFeature(Feature):
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {
-            **self._counters(),
-            INDEX: self._build_indexes,
-            INDEX_LINKS: lambda owner: self.files.shares(owner).index_links(),
-        }
+        return legacy.conversions(self._trees)
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
@@ -195,20 +186,7 @@ class FilesFeature(Feature):
     def _photo_sizes(self, owner: str) -> photo_sizes.PhotoSizes:
         return photo_sizes.PhotoSizes(self.files.as_owner(owner))
 
-    async def _build_indexes(self, owner: str) -> None:
-        await build_index(self.files.as_owner(owner))
-        await self._photo_sizes(owner).scan_again()
-        await self.files.words(owner).scan_again()
-
-    def _counters(self) -> Mapping[Migration, Conversion]:
-        return {
-            _USED: lambda owner: count_used(self.files.as_owner(owner)),
-            _FOLDER_SIZES: lambda owner: count_folder_sizes(self.files.as_owner(owner)),
-        }
-
     async def _clean_up(self, owner: str) -> float | None:
         due = await self.files.clean_up(owner)
-        # Older servers understand these conversions, so owners who are active need not wait for them to go.
-        for migration, convert in self._counters().items():
-            await self._common.migrations.ensure(migration, owner, convert)
+        await legacy.ensure_counters(self._trees, owner)
         return due

@@ -1,4 +1,4 @@
-"""Computing the counters that version 0.2 did not have, and the index that version 0.3 did not have.
+"""Computing the counters that version 0.2 did not have, and the indexes that version 0.3 did not have.
 
 The conversion of a counter sums up the whole tree, and writes the result on the condition that the counter is
 unchanged. Every change adds to that counter, if only 0. An empty cell records that this is complete.
@@ -7,12 +7,13 @@ unchanged. Every change adds to that counter, if only 0. An empty cell records t
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, Literal, TypeVar
 
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.records import (
     BYTES,
     INTEGER,
@@ -25,14 +26,19 @@ from penncloud.services.base.records import (
     digits,
 )
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.contents.photo_sizes import PhotoSizes
 from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.history.versions import all_versions
 from penncloud.services.files.home.partial_uploads import part_sizes
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.name_search import NAME_ROWS
+from penncloud.services.files.search.word_index import WordIndex
+from penncloud.services.files.shares.links import INDEX_LINKS, INDEXED_LINKS, LINK_INDEX, LINKS
 from penncloud.services.files.tree.cells import ENTRIES, NODES, entry_column, if_unchanged, put_node
 from penncloud.services.files.tree.entries import ROOT, Entry, Location
 from penncloud.services.files.tree.folder_sizes import ROOT_SIZE, name_in, size_columns
 from penncloud.services.files.tree.index import (
+    INDEX,
     LATEST,
     MAX_INDEX_CELLS,
     ORDER,
@@ -47,6 +53,8 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
+_USED: Final = Migration(2, "Counts the files of version 0.2 towards the quotas.")
+_FOLDER_SIZES: Final = Migration(3, "Computes the sizes of the folders of version 0.2.")
 _USED_IS_COUNTED: Final = FILE_ROWS.column(
     "counted", MARK, "`used` includes what version 0.2 has stored"
 )
@@ -64,6 +72,39 @@ NAME_ROWS.columns(
 _COUNTED_AT_ONCE: Final = 250
 _K = TypeVar("_K")
 _V = TypeVar("_V")
+
+
+def conversions(trees: Trees) -> Mapping[Migration, Conversion]:
+    return {
+        **_counters(trees),
+        INDEX: lambda owner: _build_indexes(trees.as_owner(owner)),
+        INDEX_LINKS: lambda owner: _index_links(trees.as_owner(owner)),
+    }
+
+
+async def ensure_counters(trees: Trees, owner: str) -> None:
+    """Compute the counters of an active owner early. Older servers understand these conversions."""
+    for migration, convert in _counters(trees).items():
+        await trees.storage.common.migrations.ensure(migration, owner, convert)
+
+
+def _counters(trees: Trees) -> Mapping[Migration, Conversion]:
+    return {
+        _USED: lambda owner: count_used(trees.as_owner(owner)),
+        _FOLDER_SIZES: lambda owner: count_folder_sizes(trees.as_owner(owner)),
+    }
+
+
+async def _build_indexes(tree: Tree[Edit]) -> None:
+    await build_index(tree)
+    await PhotoSizes(tree).scan_again()
+    await WordIndex(tree).scan_again()
+
+
+async def _index_links(tree: Tree[Edit]) -> None:
+    """Add the links to the index that version 0.3 may have created."""
+    for link in await tree.row.values(LINKS):
+        await LINK_INDEX.open(tree.table).mark(INDEXED_LINKS[tree.user, link.token])
 
 
 @retry_on_conflict

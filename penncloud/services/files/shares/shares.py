@@ -332,11 +332,6 @@ class Shares(Generic[Checked]):
             await self._tree.writable_row().delete(LINKS[link.token])
         await self._index().delete_all(INDEXED_LINKS.under(self._owner))
 
-    async def index_links(self: Shares[Manage]) -> None:
-        """Add the links to the index that version 0.3 may have created."""
-        for link in await self.links():
-            await self._index().mark(INDEXED_LINKS[self._owner, link.token])
-
     @property
     def watched_rows(self) -> tuple[bytes, ...]:
         """The rows whose changes can change a `state`. The first has the grants, and is the owner's tree."""
