@@ -18,8 +18,7 @@ from penncloud.services.base.notifications import Kind, Notification
 from penncloud.services.base.rights import Right
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
-from penncloud.services.files.home.addresses import Address
-from penncloud.services.files.home.heirs import heirs_of
+from penncloud.services.files.home.addresses import Address, heirs_of
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.entries import if_exists

@@ -27,14 +27,12 @@ from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home import team_folders
-from penncloud.services.files.home.heirs import HEIR_ROW, add_heir, remove_heir
+from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, remove_heir
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance, legacy
-from penncloud.services.files.lifecycle.deletion import delete_owner
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
-from penncloud.services.files.lifecycle.references import FileReferences
-from penncloud.services.files.lifecycle.restoring import FileRestore
+from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
 from penncloud.services.files.link_administration import FileLinks
 from penncloud.services.files.notifications import FileNotifications
 from penncloud.services.files.search.name_search import NAME_ROWS
@@ -159,7 +157,7 @@ class FilesFeature(Feature):
             await self.files.words(heir).scan_again()
 
     async def delete(self, owner: str) -> None:
-        await delete_owner(self._trees, owner)
+        await inheritance.delete_owner(self._trees, owner)
         await remove_heir(self._table, owner)
         await self.files.words(owner).delete()
         await self._photo_sizes(owner).delete()

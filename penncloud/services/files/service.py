@@ -24,9 +24,9 @@ from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.traces import remove_traces
 from penncloud.services.files.search.word_index import WordIndex
+from penncloud.services.files.shares.caches import ShareSummaries
 from penncloud.services.files.shares.links import OpenLink, open_link
 from penncloud.services.files.shares.shares import Shares
-from penncloud.services.files.shares.summaries import ShareSummaries
 from penncloud.services.files.tree.aside import delete_old_marks
 from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.rows import CLEANUP, FILES, INDEXING

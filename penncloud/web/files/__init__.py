@@ -3,7 +3,6 @@
 - `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
 - `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access
 - `_requests.py`: asking for access, and answering that
-- `_stars.py`: stars, and the page "Starred"
 - `_picker.py`: the dialog in which other pages let the user choose files
 - `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
@@ -14,10 +13,10 @@
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
 - `_shared_by_me.py`: the list of a user's shares and links
-- `_activity.py`, `_teams_api.py`: the activity in a folder; that and team folders in the JSON API
+- `_teams_api.py`: activity and team folders in the JSON API
 - `_zip.py`: downloads of folders and selections
-- `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
-- `_details.py`: details of a file or folder, the versions of a file, and the page "Storage"
+- `_trash.py`, `_search.py`: the pages "Trash", "Recent", "Starred" and search results
+- `_details.py`: details of a file or folder, its versions or activity, and the page "Storage"
 """
 
 from __future__ import annotations
@@ -33,10 +32,9 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
-from penncloud.web.files._activity import ActivityPage
 from penncloud.web.files._addresses import Addresses
 from penncloud.web.files._api import api
-from penncloud.web.files._details import Details
+from penncloud.web.files._details import ActivityPage, Details
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, with_error_responses
 from penncloud.web.files._folders import FolderPages
@@ -47,10 +45,9 @@ from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._picker import FilePicker
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._requests import RequestPages
-from penncloud.web.files._search import SearchPages
+from penncloud.web.files._search import SearchPages, Stars
 from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
-from penncloud.web.files._stars import Stars
 from penncloud.web.files._teams_api import api as teams_api
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus

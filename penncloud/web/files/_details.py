@@ -1,17 +1,18 @@
-"""Details of a file or folder, the earlier versions of a file, and what takes the user's space."""
+"""Details of a file or folder, with its versions or its activity, and what takes the user's space."""
 
 from __future__ import annotations
 
+from typing import Any
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather
+from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry
 from penncloud.services.files.writing.space import Space
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._activity import activity_values
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import FilePages, describe, kind_text, shows_hidden, url_of
@@ -108,3 +109,24 @@ async def _find(request: WebRequest, home: Home) -> tuple[Folder, Entry]:
     folder = await home.folder(request.query.text("folder"))
     entry = await home.lookup([*folder.names, request.query.text("name")])
     return folder, entry
+
+
+class ActivityPage(FilePages):
+    """Route `/file/activity`."""
+
+    async def show(self, request: WebRequest) -> bytes:
+        folder = await self._home(request).folder(request.query.text("folder"))
+        return self._context.page(
+            request,
+            "files/activity.html",
+            path="/files",
+            folder=folder,
+            **await activity_values(self._cloud, request.login.name, folder.id),
+        )
+
+
+async def activity_values(cloud: Cloud, user: str, folder_id: str) -> dict[str, Any]:
+    """Return what the template `activity-list.html` needs."""
+    activities = await cloud.files.activity(user, folder_id)
+    authors = await cloud.people.identify(each.actor for each in activities)
+    return {"activities": activities, "authors": authors, "url_of": url_of}

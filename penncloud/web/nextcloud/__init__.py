@@ -7,8 +7,7 @@
 - `_previews.py`: previews of files, and avatars
 - `_files.py`, `_uploads.py`, `_trash.py`, `_search.py`: WebDAV with additions, uploads in chunks, trash and
   versions, searches
-- `_paging.py`, `_folder_pages.py`: listings in pages
-- `_checksums.py`: checksums on request
+- `_paging.py`: listings in pages
 - `_direct.py`: addresses of files for video players
 - `_push.py`: a WebSocket that tells clients of changes
 - `_bulk.py`, `_parts.py`: many files in one request
@@ -21,11 +20,10 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.dav.core.server import WebDav, reports
 from penncloud.web.nextcloud._bulk import mount_bulk
-from penncloud.web.nextcloud._checksums import recalculate
 from penncloud.web.nextcloud._direct import mount_direct
-from penncloud.web.nextcloud._files import FILES_URL, OC, SyncedFiles
-from penncloud.web.nextcloud._folder_pages import propfind_in_pages
+from penncloud.web.nextcloud._files import FILES_URL, OC, SyncedFiles, recalculate
 from penncloud.web.nextcloud._login import LoginPages
+from penncloud.web.nextcloud._paging import propfind_in_pages
 from penncloud.web.nextcloud._previews import PreviewRoutes
 from penncloud.web.nextcloud._public import mount_public
 from penncloud.web.nextcloud._push import PushServer

@@ -7,9 +7,9 @@ their ids.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
-from typing import Final
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from typing import Final, cast
 
 from attrs import evolve
 
@@ -33,8 +33,12 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import INLINE_GRANTS
 from penncloud.services.identity.profiles import Persons
+from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.dav.core.call import Call, respond
+from penncloud.web.dav.core.errors import not_allowed
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import OK, PropertyChange, escape, stored_text
+from penncloud.web.dav.files.checksums import compute_checksum
 from penncloud.web.dav.files.properties import (
     OWNER_ID,
     OWNER_NAME,
@@ -326,3 +330,26 @@ class SyncedFiles(DavFiles):
                     await self.home.create_folder(folder_id, name)
                 folder = await self.home.lookup(path[:depth])
             folder_id = folder.id
+
+
+async def recalculate(call: Call) -> bytes:
+    """Respond with the checksum of the stored content. Nothing changes, so readers may ask too.
+
+    The desktop app sends PATCH with X-Recalculate-Hash if a download has an unexpected checksum.
+    """
+    request = call.request
+    kind = request.getHeader("x-recalculate-hash")
+    if kind is None or (entry := cast(File, await call.resource()).entry).is_folder:
+        raise not_allowed("PATCH only computes the checksum of a file.")
+    if not entry.can_download:
+        raise WebError(403, "The owner does not allow downloads of this file.")
+
+    async def content() -> AsyncIterator[bytes]:
+        async with aclosing(cast(SyncedFiles, call.tree).home.read(entry)) as pieces:
+            async for piece in pieces:
+                if request.is_gone:
+                    raise ClientGone("the client closed the connection")
+                yield piece
+
+    request.setHeader("oc-checksum", await compute_checksum(kind, content()))
+    return respond(request, 204)

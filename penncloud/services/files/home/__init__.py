@@ -3,6 +3,6 @@
 - `trees`: the trees of all owners, for a process or a request
 - `places`, `teams`, `team_folders`: who has which right to them
 - `upload_rights`, `partial_uploads`, `transfers`, `restored_folders`, `notes`: changes in several steps
-- `addresses`, `heirs`: the address of an entry that is the same for all users
+- `addresses`: the address of an entry that is the same for all users
 - `searches`, `sorting`, `favourites`, `activity`: views of folders
 """

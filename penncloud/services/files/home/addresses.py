@@ -2,17 +2,21 @@
 
 It names the owner and the id, so it survives renames and moves within the files of that owner. It gives no
 right: each user reaches the entry through the user's own files, shares and team folders.
+
+One row tells who has the files of deleted owners, so that their addresses keep working.
+A name that was used again can have several heirs. Only its digest stays.
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
-from penncloud.services.files.home.heirs import heirs_of
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import (
@@ -26,6 +30,12 @@ from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account, is_valid_name
 from penncloud.services.identity.groups import find_group
+from penncloud.store.table import Table
+
+HEIR_ROW: Final = RowKind("file-heirs", "Who has the files of deleted owners.")
+_HEIRS: Final = HEIR_ROW.columns(
+    "DIGEST/HEIR", MARK, "HEIR has files of the owner whose name has this SHA-256", key=(TEXT, TEXT)
+)
 
 PREFIX: Final = "/f/"
 
@@ -118,3 +128,26 @@ async def find_readable(
         place = max(ways, key=lambda each: (each.right, -len(each.denied)))
         readable.append(place.seen_with_folder(folder, entry, locations[place.shared].name))
     return readable
+
+
+async def heirs_of(table: Table, owner: str) -> list[str]:
+    return await HEIR_ROW.open(table).keys(_HEIRS.under(_digest(owner)))
+
+
+async def add_heir(table: Table, owner: str, heir: str) -> None:
+    """Note the heir of an owner, also for the files that the owner has inherited."""
+    row = HEIR_ROW.open(table)
+    earlier = [digest for digest, name in await row.keys(_HEIRS) if name == owner]
+    for digest in (*earlier, _digest(owner)):
+        await row.mark(_HEIRS[digest, heir])
+
+
+async def remove_heir(table: Table, heir: str) -> None:
+    row = HEIR_ROW.open(table)
+    for digest, name in await row.keys(_HEIRS):
+        if name == heir:
+            await row.delete(_HEIRS[digest, name])
+
+
+def _digest(name: str) -> str:
+    return hashlib.sha256(name.encode()).hexdigest()

@@ -14,9 +14,8 @@ from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.common import Common
 from penncloud.services.files.search.name_search import NameSearch
-from penncloud.services.files.shares.shared_entries import SharedEntries
+from penncloud.services.files.shares.caches import SharedEntries, ShareSummaries
 from penncloud.services.files.shares.shares import Shares
-from penncloud.services.files.shares.summaries import ShareSummaries
 from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.path_hints import PathHints
 from penncloud.services.files.tree.paths import PathReader

@@ -1,4 +1,4 @@
-"""All files of an owner: `export`, `inheritance` and `deletion`; `references` and `restoring` for backups.
+"""All files of an owner: `export`, `inheritance` with their deletion, and `restoring` from backups.
 
 `legacy` converts the data of earlier releases.
 """

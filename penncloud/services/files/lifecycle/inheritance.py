@@ -1,8 +1,8 @@
-"""Handing all files of an owner who leaves to an heir.
+"""Handing all files of an owner who leaves to an heir, and deleting the rest.
 
 The entries and versions are copied to the heir's row with their ids, and refer to the same blobs. So this
 cannot be undone: from the first step on, the leaver's tree is closed and has the cell `heir`, which keeps
-`deletion` away from these blobs. The trash is not handed over.
+`delete_owner` away from these blobs. The trash is not handed over.
 
 The copy grows below a folder that has no entry yet, so nobody sees or changes it. Each folder that is not
 completely copied has a mark in the heir's row. A mutation copies some entries and advances their mark, on the
@@ -10,11 +10,15 @@ condition that it is unchanged. So each step takes effect once, whichever server
 mutation puts the folder into the heir's root.
 
 For a group, its team folder takes the place of the root, as the source and as the target.
+
+A deletion removes the cells that lead to something only after that thing, so it can go on after a crash.
+What the owner has put into the folders of others belongs to them, and stays.
 """
 
 from __future__ import annotations
 
 import itertools
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -26,7 +30,9 @@ from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import TEXT, Column, Record, json_of
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.history.versions import append_version
+from penncloud.services.files.home.partial_uploads import PartialUploads, end_uploads_of_others
 from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
@@ -257,3 +263,29 @@ class _Copy:
 
     def _put_mark(self, folder_id: str, progress: _Progress) -> PutCell:
         return _MARKS[self._folder_id, folder_id].put(progress)
+
+
+async def delete_owner(trees: Trees, owner: str) -> None:
+    """Delete the files of an owner, and their contents unless an heir has them."""
+    tree = trees.as_owner(owner)
+    await trees.memory.names.forget(tree)
+    if not await tree.exists():
+        return
+    heir = await find_heir(tree)
+    if heir is not None:
+        # Only a complete copy tells which blobs are the heir's.
+        await hand_over(trees, owner, heir.name)
+    await tree.close()
+    for sharer in sorted(set((await tree.mounts()).values())):
+        await trees.locks(sharer, can_edit=True).remove_user(owner)
+    await trees.shares(owner).delete_all()
+    await end_uploads_of_others(trees, owner)
+    await PartialUploads(trees, owner).delete_all()
+    await OwnedDocuments(trees, owner).delete_all()
+    await Trash(tree).delete_all(with_tree=heir is None)
+    row = tree.writable_row()
+    # Deleting a joined blob makes garbage of its parts.
+    while await trees.blobs.collect(row, grace_s=-math.inf, expire_s=-math.inf):
+        pass
+    await row.delete_all_but(HEIR)
+    await row.delete(HEIR)

@@ -12,8 +12,9 @@ from contextlib import suppress
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.blobs import BlobRef, is_lost
 from penncloud.services.base.records import Row
+from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -21,7 +22,10 @@ from penncloud.services.files.documents.comments import copy_comments
 from penncloud.services.files.documents.pasted_pictures import copy_pictures
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.unsaved import document_rows, unsaved_content
+from penncloud.services.files.history.trash import TRASHED
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.partial_uploads import PARTS, UPLOADS
+from penncloud.services.files.tree.cells import ENTRIES, VERSIONS
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
@@ -29,6 +33,7 @@ from penncloud.services.files.tree.entries import (
     NoSuchEntry,
     numbered_name,
 )
+from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
@@ -153,3 +158,38 @@ async def _digest(tree: Tree[Read], file: Entry) -> bytes:
     async for piece in tree.read(file):
         digest.update(piece)
     return digest.digest()
+
+
+class FileReferences(ReferenceFinder):
+    """The blobs that a backup needs for files, their versions, the trash and unfinished uploads."""
+
+    def __init__(self) -> None:
+        # Owners and keys. The parts of other uploads belong to a file, or are being deleted.
+        self._open_uploads: set[tuple[str, str]] = set()
+
+    def remember(self, cell: BackupCell) -> None:
+        owner = cell.row_of(FILE_ROWS)
+        if owner and (upload := cell.value(UPLOADS)) and upload.state == "open":
+            self._open_uploads.add((owner, upload.key))
+
+    def find(self, cell: BackupCell) -> Reference | None:
+        owner = cell.row_of(FILE_ROWS)
+        if owner is None:
+            return None
+        if entry := cell.value(ENTRIES):
+            return _reference(owner, "file", entry.blob, entry.name)
+        if trashed := cell.value(TRASHED):
+            return _reference(owner, "file in the trash", trashed.entry.blob, trashed.entry.name)
+        if version := cell.value(VERSIONS):
+            return _reference(owner, "earlier version of a file", version.blob)
+        key = cell.key(PARTS)
+        if key and (owner, key[0]) in self._open_uploads and (part := cell.value(PARTS)):
+            return _reference(owner, "part of an upload", part.blob, part.name)
+        return None
+
+
+def _reference(owner: str, kind: str, blob: BlobRef, name: str = "") -> Reference | None:
+    if not blob.id:
+        return None  # It is a folder, or a file of another owner.
+    what = f"{kind} {name!r}" if name else kind
+    return Reference(f"{owner}: {what} (blob {blob.id})", blob)

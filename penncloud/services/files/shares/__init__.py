@@ -1,4 +1,1 @@
-"""The `shares` and public `links` of an owner, with their `share_options`.
-
-`shared_entries` remembers where the entries are that recipients ask for, and `summaries` what is shared.
-"""
+"""The `shares` and public `links` of an owner, with their `share_options` and `caches`."""

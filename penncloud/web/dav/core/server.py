@@ -18,11 +18,10 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.call import Call, Handler, respond, run
-from penncloud.web.dav.core.changes import copy, delete, is_small, mkcol, move, put
+from penncloud.web.dav.core.changes import copy, delete, is_small, mkcol, move, proppatch, put
 from penncloud.web.dav.core.errors import DavError, error_body
 from penncloud.web.dav.core.locking import lock, unlock
 from penncloud.web.dav.core.propfind import poll, propfind
-from penncloud.web.dav.core.proppatch import proppatch
 from penncloud.web.dav.core.resources import ResourceTree, has_conditions
 from penncloud.web.dav.core.xml import (
     MAX_ELEMENTS,

@@ -21,8 +21,8 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.call import Call, Handler, run
+from penncloud.web.dav.core.changes import proppatch
 from penncloud.web.dav.core.propfind import Listing, propfind
-from penncloud.web.dav.core.proppatch import proppatch
 from penncloud.web.dav.core.resources import Property, Resource, ResourceTree
 from penncloud.web.dav.core.server import Report, WebDav, options, reports
 from penncloud.web.dav.core.xml import (

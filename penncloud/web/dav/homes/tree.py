@@ -32,9 +32,8 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.call import Call, respond
-from penncloud.web.dav.core.changes import new_collection
+from penncloud.web.dav.core.changes import check_changes, new_collection
 from penncloud.web.dav.core.errors import DavError
-from penncloud.web.dav.core.proppatch import check_changes
 from penncloud.web.dav.core.resources import Resource, ResourceTree, Target
 from penncloud.web.dav.core.xml import (
     OK,
