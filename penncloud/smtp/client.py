@@ -18,14 +18,14 @@ from OpenSSL import SSL
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import connectionDone
 from twisted.internet.ssl import VerificationError
-from twisted.mail import smtp
-from twisted.mail._cred import CramMD5ClientAuthenticator, LOGINAuthenticator, PLAINAuthenticator
+from twisted.mail import imap4, smtp
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.tls.contexts import ssl_reason
+from penncloud.platform.twisted_internals import SmtpClientState
 from penncloud.services.mail.message.transfer_encodings import decode_base64
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.data import DataEncoder
@@ -42,7 +42,12 @@ MAX_REPLY_LINES = 100
 _MAX_COMMAND_BYTES = 510
 
 # In the order of preference. Passwords are sent only over TLS, where CRAM-MD5 has no advantage.
-_AUTHENTICATORS = (PLAINAuthenticator, LOGINAuthenticator, CramMD5ClientAuthenticator)
+# The PLAIN of `smtp` would also send an identity to act as.
+_AUTHENTICATORS = (
+    imap4.PLAINAuthenticator,
+    smtp.LOGINAuthenticator,
+    smtp.CramMD5ClientAuthenticator,
+)
 _MAX_CHALLENGES = 2
 
 _OPENING_STEPS = ("greeting", "EHLO", "HELO", "STARTTLS", "AUTH")
@@ -139,7 +144,7 @@ class _Path(smtp.Address):
         return self.text.encode()
 
 
-class ClientSession(smtp.ESMTPClient):
+class ClientSession(SmtpClientState, smtp.ESMTPClient):
     """Connection to a server. Call `send` once, as soon as it is connected.
 
     `tls` (IOpenSSLClientConnectionCreator) is used if the server offers STARTTLS. `login` has a username
@@ -149,14 +154,10 @@ class ClientSession(smtp.ESMTPClient):
 
     delimiter = b"\n"  # Some servers leave out the CR.
     debug = False
-    __setattr__ = object.__setattr__  # Twisted's is slow, and only warns of a deprecated name.
+    __setattr__ = object.__setattr__  # Twisted's bypasses properties.
     transport: Any
     timeout: Any
     callLater: Any
-    # Twisted passes a reply to `_okresponse` if its code is expected, and otherwise to `_failresponse`.
-    _expected: Any
-    _okresponse: Any
-    _failresponse: Any
 
     def __init__(
         self,
@@ -201,22 +202,24 @@ class ClientSession(smtp.ESMTPClient):
 
     def connectionMade(self) -> None:
         super().connectionMade()
-        self._expected = smtp.SUCCESS
+        self.expected_codes = smtp.SUCCESS
 
     def esmtpState_ehlo(self, code: int, resp: bytes) -> None:
-        self._announces_esmtp |= self._tlsMode or b"ESMTP" in resp.upper()
+        self._announces_esmtp |= self.is_encrypted or b"ESMTP" in resp.upper()
         (super().esmtpState_ehlo if self._uses_ehlo else self.smtpState_helo)(code, resp)
 
     def smtpState_helo(self, code: int, resp: bytes) -> None:
         self._extensions = {}
-        self._failresponse = self._refused  # Twisted would repeat a refused HELO without end.
+        self.on_unexpected = self._refused  # Twisted would repeat a refused HELO without end.
         super().smtpState_helo(code, resp)
 
     def esmtpState_serverConfig(self, code: int, resp: bytes) -> None:
         self._extensions = offered = parse_extensions(resp.decode("utf-8", "replace").split("\n"))
         self._items = {name.encode(): " ".join(words).encode() for name, words in offered.items()}
         # A server that offers no login may know us by our address.
-        self.requireAuthentication = self.secret is not None and "AUTH" in offered and self._tlsMode
+        self.requireAuthentication = (
+            self.secret is not None and "AUTH" in offered and self.is_encrypted
+        )
         self.tryTLS(code, resp, self._items)
 
     def esmtpState_starttls(self, code: int, resp: bytes) -> None:
@@ -240,17 +243,17 @@ class ClientSession(smtp.ESMTPClient):
         self._challenges = 0
         super().authenticate(code, resp, items)
         if self._step == "AUTH":
-            self._okresponse = self._failresponse = self.esmtpState_challenge
+            self.on_expected = self.on_unexpected = self.esmtpState_challenge
 
     def esmtpState_challenge(self, code: int, resp: bytes) -> None:
         """Handle a reply during the login (RFC 4954). If an offered mechanism fails, try the next one."""
         self._challenges += 1
-        others = self.authenticators[self.authenticators.index(self._authinfo) + 1 :]
+        others = self.authenticators[self.authenticators.index(self.authenticator) + 1 :]
         if code in smtp.SUCCESS:
             self.smtpState_from(code, resp)
         elif code == 334 and self._challenges <= _MAX_CHALLENGES:
             challenge = b"".join(decode_base64([resp]))
-            self.sendLine(b64encode(self._authinfo.challengeResponse(self.secret, challenge)))
+            self.sendLine(b64encode(self.authenticator.challengeResponse(self.secret, challenge)))
         elif code == 334 and self._challenges == _MAX_CHALLENGES + 1:
             self.sendLine(b"*")
         elif code >= 500 and any(each.getName() in self._items[b"AUTH"].split() for each in others):
@@ -275,7 +278,7 @@ class ClientSession(smtp.ESMTPClient):
         if not self._pending:
             self._outcome.callback(Outcome(self._replies))
             return
-        sender = self._from = envelope_address(self._transaction.sender, self._extensions)
+        sender = self.sender = envelope_address(self._transaction.sender, self._extensions)
         content = self._content = self._content or await self._transaction.prepare(self._extensions)
         limit = size_limit(self._extensions)
         if limit is not None and limit < content.size_bytes:
@@ -290,7 +293,7 @@ class ClientSession(smtp.ESMTPClient):
             ("SMTPUTF8", " SMTPUTF8" if needs_utf8 else ""),  # RFC 6531, 3.4
         )
         offered = "".join(text for name, text in parameters if name in self._extensions)
-        self._expected, self._okresponse = smtp.SUCCESS, self.smtpState_to
+        self.expected_codes, self.on_expected = smtp.SUCCESS, self.smtpState_to
         self.sendLine(f"MAIL FROM:<{sender}>{offered}".encode())
 
     def getMailTo(self) -> Iterator[_Path]:
@@ -333,7 +336,7 @@ class ClientSession(smtp.ESMTPClient):
             self._fail("4.3.2", "Another server has taken over the message")
             return
         self._step = "end of message"
-        self._expected, self._okresponse = smtp.SUCCESS, self.smtpState_msgSent
+        self.expected_codes, self.on_expected = smtp.SUCCESS, self.smtpState_msgSent
         self.setTimeout(self._timeouts.end)
         self.transport.write(encoder.finish())
         self.transport.unregisterProducer()
@@ -363,7 +366,7 @@ class ClientSession(smtp.ESMTPClient):
             elif not self._outcome.called:
                 self._outcome.errback(failure)
 
-        self._step, self._expected, self._failresponse = step, (), self.smtpTransferFailed
+        self._step, self.expected_codes, self.on_unexpected = step, (), self.smtpTransferFailed
         Deferred.fromCoroutine(work).addErrback(failed)
 
     # -- commands and replies -----------------------------------------------------------------------
@@ -392,7 +395,7 @@ class ClientSession(smtp.ESMTPClient):
             self._fail("4.5.0", "Invalid reply")
         elif has_code:
             if line.startswith(b"421"):  # ends the session in every step (RFC 5321, 3.8)
-                self._expected, self._failresponse = (), self._refused
+                self.expected_codes, self.on_unexpected = (), self._refused
             super().lineReceived(line)
         else:
             self.resp.append(line)  # of a text with line breaks
@@ -443,7 +446,7 @@ class ClientSession(smtp.ESMTPClient):
         outcome = Outcome(
             {each: self._replies.get(each, reply) for each in self._transaction.recipients},
             host_failed=host_failed and is_unused,
-            tls_failed=step == "STARTTLS" or (has_no_hello and self._tlsMode),
+            tls_failed=step == "STARTTLS" or (has_no_hello and self.is_encrypted),
             ehlo_failed=has_no_hello and not self.connected and not self._announces_esmtp,
         )
         self._outcome.callback(outcome)

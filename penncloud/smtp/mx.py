@@ -6,7 +6,7 @@ import re
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, succeed
 from twisted.mail.relaymanager import MXCalculator
 from twisted.names import dns
 
@@ -42,6 +42,7 @@ class MailRouter(MXCalculator):
         self._random = environment.random
         self._config = config
         self._dns = dns_client
+        self._candidates: list[dns.Record_MX] = []
         try:
             self._private_networks: list[IPv4Network | IPv6Network] = [
                 ip_network(text) for text in config.private_mx_networks
@@ -53,25 +54,24 @@ class MailRouter(MXCalculator):
         """Return the domain's mail servers, names or IP addresses, in order of preference. Raises NoRoute."""
         if domain.startswith("["):
             return [self._parse_literal(domain)]
-        hosts: list[str] = await self.getMX(dns_name(domain))
-        return hosts
-
-    def lookupMailExchange(self, name: str) -> Deferred[list[Any]]:
-        return Deferred.fromCoroutine(self._query(name, dns.MX))
-
-    def _filterRecords(self, records: list[Any]) -> list[tuple[int, str]]:
-        return [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
-
-    def _cbMX(self, answers: list[tuple[int, str]], domain: str, cnamesLeft: int) -> list[str]:
-        """Let Twisted choose until no server is left: all of them have to be tried (RFC 5321, 5.1)."""
-        usable = self._usable(answers, domain)
+        name = dns_name(domain)
+        records = await self._query(name, dns.MX)
+        servers = [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
+        usable = self._usable(servers, name)
         left = [dns.Record_MX(rank, host.encode()) for rank, host in enumerate(usable)]
         hosts = []
+        # Twisted chooses one server, but all of them have to be tried (RFC 5321, 5.1).
         while left:
-            best = super()._cbMX({domain: list(left)}, domain, cnamesLeft)
+            self._candidates = left
+            best = await self.getMX(name)
             left.remove(best)
             hosts.append(usable[best.preference])
         return hosts
+
+    def lookupMailExchange(self, name: str) -> Deferred[Any]:
+        """Give `getMX` the servers that it has not chosen yet."""
+        answers = [dns.RRHeader(name.encode(), dns.MX, payload=each) for each in self._candidates]
+        return succeed((answers, [], []))
 
     def markBad(self, mx: str) -> None:
         if len(self.badMXs) >= _MAX_BAD_HOSTS:

@@ -22,8 +22,7 @@ from twisted.internet.interfaces import IOpenSSLServerConnectionCreator
 from twisted.internet.protocol import connectionDone
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
-from twisted.mail._cred import PLAINCredentials
-from twisted.mail._except import IllegalClientResponse
+from twisted.mail.imap4 import IllegalClientResponse, PLAINCredentials
 from twisted.mail.smtp import COMMAND, ESMTP, IMessageDelivery, LOGINCredentials, SMTPFactory
 from twisted.protocols.basic import LineReceiver
 from twisted.python.failure import Failure
@@ -35,7 +34,9 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
+from penncloud.platform.twisted_internals import LineBuffer
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.formats.addresses import Address
 from penncloud.services.identity.logins.login_watches import WatchedLogin
 from penncloud.services.mail.sending.outbox import MAX_RECIPIENTS
 from penncloud.smtp.commands import MailCommand, Refusal, parse_mail, parse_rcpt
@@ -135,7 +136,7 @@ class SubmissionServer(SMTPFactory):
         self.protocol: Any = partial(SmtpSession, server, submission, is_encrypted=is_encrypted)
 
 
-class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
+class SmtpSession(BatchedTimeoutMixin, LineBuffer, ESMTP, LineReceiver):
     """Connection of one client. docs/decisions/twisted-mail.md lists what it changes in `ESMTP`.
 
     `submission`: the client has to log in, as a user of this service. `is_encrypted`: it begins with TLS.
@@ -150,8 +151,6 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
     ctx: Any
     portal: Any
     delivery: Reception | None  # None until the client has logged in, if it has to
-    _from: MailCommand | None
-    _helo: Any  # the client's name, and its address
 
     def __init__(
         self,
@@ -181,6 +180,9 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         self._errors = 0
         self._commands_in_slice = 0
         self._protocol = "SMTP"
+        self._client_name = b""
+        self._mail: MailCommand | None = None
+        self._recipients: list[Address] = []
         self._rest_of_command: Awaitable[Any] | None = None  # if it needs the store
         self._decoder = DataDecoder()
         self._flow = FlowControl()
@@ -249,9 +251,9 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         LineReceiver.dataReceived(self, data)  # ESMTP's own receiver cannot pause
         is_idle = not self.is_busy and bool(self.line_mode)
         self._server.connections.set_silent(self, is_idle)
-        if self.paused and len(self._buffer) > MAX_BUFFERED_BYTES:
+        if self.paused and len(self.unread) > MAX_BUFFERED_BYTES:
             self.transport.pauseProducing()
-        elif self.line_mode and len(self._buffer) > MAX_COMMAND_BYTES and b"\n" not in self._buffer:
+        elif self.line_mode and len(self.unread) > MAX_COMMAND_BYTES and b"\n" not in self.unread:
             self.clearLineBuffer()
             self._is_line_too_long = True
 
@@ -303,7 +305,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         rest, self._rest_of_command = self._rest_of_command, None
         if rest is not None or self._flow.is_paused:
             self._run(self._complete_command(line, rest))
-        elif self._commands_in_slice >= _COMMANDS_PER_SLICE and self._buffer:
+        elif self._commands_in_slice >= _COMMANDS_PER_SLICE and self.unread:
             self._run(self._give_way())
 
     async def _give_way(self) -> None:
@@ -316,7 +318,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
                 await rest
         except PennCloudError as error:
             self._refuse(error)
-            if line.upper().split()[:1] == [b"DATA"] and self._buffer:
+            if line.upper().split()[:1] == [b"DATA"] and self.unread:
                 # The client did not wait for the reply. Do not execute its message as commands.
                 self.close("4.7.0 Input received before the reply to DATA")
         if self._flow.is_paused:
@@ -358,7 +360,15 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
     def _start_session(self, name: bytes, protocol: str) -> None:
         if not name:  # RFC 5321, 4.1.1.1
             raise Refusal(501, "5.5.4", "Expected a host name")
-        self._protocol = protocol
+        self._client_name, self._protocol = name, protocol
+        self._forget_envelope()
+
+    def do_RSET(self, rest: bytes) -> None:
+        self._forget_envelope()
+        super().do_RSET(rest)
+
+    def _forget_envelope(self) -> None:
+        self._mail, self._recipients = None, []
 
     def extensions(self) -> dict[bytes, list[bytes] | None]:
         extensions = {
@@ -378,7 +388,8 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         if not self.startedTLS:
             # RFC 3207, 4.2: discard everything that was received in plain text.
             self.clearLineBuffer()
-            self._helo, self._from, self._to = (None, self.client), None, []
+            self._client_name = b""
+            self._forget_envelope()
         super().ext_STARTTLS(rest)
 
     def do_QUIT(self, rest: bytes) -> None:
@@ -428,8 +439,10 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
     def login(self, credentials: Any, mind: None, *interfaces: Any) -> Deferred[Any]:
         """Check the password. Replaces a Portal, whose checkers do not learn the client's address."""
         login = self._log_in(credentials.username.decode(), credentials.password.decode())
-        self._rest_of_command = result = Deferred.fromCoroutine(login)
-        return result
+        # Twisted learns only of success. After a failure, `_complete_command` replies with the cause.
+        accepted: Deferred[Any] = Deferred()
+        self._rest_of_command = Deferred.fromCoroutine(login).addCallback(accepted.callback)
+        return accepted
 
     async def _log_in(self, login: str, password: str) -> tuple[Any, Reception, None]:
         assert self._submission is not None
@@ -453,45 +466,43 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         if not self.is_busy:
             self.close("4.7.0 Please log in again")
 
-    def _ebAuthenticated(self, reason: Failure) -> Failure:
-        return reason  # `_complete_command` replies with the cause
-
     # -- transaction --------------------------------------------------------------------------------
 
     async def do_MAIL(self, rest: bytes) -> None:
-        if self._from is not None:
+        if self._mail is not None:
             raise Refusal(503, "5.5.1", "Nested MAIL command")
         if self.delivery is None:
             raise Refusal(530, "5.7.0", "Authentication required")
-        self._from = await self.delivery.validateFrom(self._helo, parse_mail(rest))
+        self._mail = await self.delivery.validateFrom(self._client_name, parse_mail(rest))
         self._reply(250, "2.1.0 Sender accepted")
 
     async def do_RCPT(self, rest: bytes) -> None:
-        if self._from is None or self.delivery is None:
+        if self._mail is None or self.delivery is None:
             raise Refusal(503, "5.5.1", "Send MAIL first")
         recipient = parse_rcpt(rest)
-        is_full = len(self._to) >= self._server.config.max_recipients
+        is_full = len(self._recipients) >= self._server.config.max_recipients
         if self._submission is not None:  # A repeated address counts once.
-            is_full |= len({recipient, *(each for each, _ in self._to)}) > MAX_RECIPIENTS
+            is_full |= len({recipient, *self._recipients}) > MAX_RECIPIENTS
         if is_full:
             raise Refusal(452, "4.5.3", "Too many recipients, send them separately")
-        self._to.append((recipient, await self.delivery.validateTo(recipient)))
+        await self.delivery.validateTo(recipient)
+        self._recipients.append(recipient)
         self._reply(250, "2.1.5 Recipient accepted")
 
     async def do_DATA(self, rest: bytes) -> None:
         if rest:
             raise Refusal(501, "5.5.4", "DATA takes no argument")
-        if self._from is None or self.delivery is None or not self._to:
+        if self._mail is None or self.delivery is None or not self._recipients:
             raise Refusal(503, "5.5.1", "Send MAIL and a valid RCPT first")
-        protocol = "UTF8SMTP" if self._from.has_smtputf8 else self._protocol
+        protocol = "UTF8SMTP" if self._mail.has_smtputf8 else self._protocol
         # RFC 3848 has no name for an encrypted session with HELO.
         if self.startedTLS and protocol != "SMTP":
             protocol += "S"
         if self.authenticated:
             protocol += "A"
-        helo = (self._helo[0] or b"").decode("utf-8", "replace")
+        helo = self._client_name.decode("utf-8", "replace")
         await self.delivery.begin(self.client, helo, protocol)
-        self._from, self._to = None, []
+        self._forget_envelope()
         if not self.is_closing:
             self._decoder = DataDecoder()
             self.deadline.start(self._server.config.data_timeout_s)
