@@ -15,12 +15,7 @@ from twisted.internet.defer import Deferred, DeferredList
 from twisted.internet.interfaces import IPushProducer, IStreamClientEndpoint, ITCPTransport
 from twisted.internet.protocol import Factory, Protocol, connectionDone
 from twisted.python.failure import Failure
-from twisted.web.http import (
-    NO_BODY_CODES,
-    _ChunkedTransferDecoder,
-    _MalformedChunkedDataError,
-    toChunk,
-)
+from twisted.web.http import NO_BODY_CODES, toChunk
 
 from penncloud.lb.headers import Header
 from penncloud.lb.rotation import CONNECT_TIMEOUT_S, endpoint_of
@@ -29,6 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.timeouts import Timeout
 from penncloud.platform.tls import TlsEndpoint
+from penncloud.platform.twisted_internals import body_decoder
 from penncloud.rpc.endpoints import client_endpoint
 from penncloud.store.client.directory import NodeInfo
 
@@ -71,9 +67,8 @@ class _Exchange:
     may_upgrade: bool
     head: bytes = b""
     response: Response | None = None
-    # Where the body of the response ends. If neither is set, it ends with the connection.
-    remaining_bytes: int | None = None
-    decoder: _ChunkedTransferDecoder | None = None
+    # Without it, the body of the response ends with the connection.
+    decode: Callable[[bytes], None] | None = None
     is_persistent: bool = False
 
 
@@ -177,8 +172,7 @@ class FrontendConnection(Protocol):
         self._idle_timeout.close()
         exchange, self._exchange = self._exchange, None
         if exchange is not None and exchange.response is not None:
-            ends_here = exchange.remaining_bytes is None and exchange.decoder is None
-            exchange.response.is_whole.callback(ends_here and was_open)
+            exchange.response.is_whole.callback(exchange.decode is None and was_open)
         elif exchange is not None:
             text = reason.getErrorMessage() if was_open else self._close_reason
             exchange.responding.errback(ConnectionEnded(text))
@@ -195,17 +189,18 @@ class FrontendConnection(Protocol):
             self.close()
             return
         code = int(status[2])
+        callbacks = exchange.write, self._response_ended, self.close
         if code == 101 and exchange.may_upgrade:
             pass  # The response ends with the connection.
         elif code < 200:
             self.dataReceived(rest)
             return
         elif exchange.is_head or code in NO_BODY_CODES:
-            exchange.remaining_bytes = 0
+            exchange.decode = self._response_ended
         elif by_name.get(b"transfer-encoding", b"").lower() == b"chunked":
-            exchange.decoder = _ChunkedTransferDecoder(exchange.write, self._response_ended)
+            exchange.decode = body_decoder(None, *callbacks)
         elif length is not None:
-            exchange.remaining_bytes = int(length)
+            exchange.decode = body_decoder(int(length), *callbacks)
         is_last = b"close" in by_name.get(b"connection", b"").lower()
         exchange.is_persistent = status[1] == b"1" and not is_last
         self._is_promised = b"keep-alive" in by_name
@@ -215,20 +210,10 @@ class FrontendConnection(Protocol):
             self._body_received(exchange, rest)
 
     def _body_received(self, exchange: _Exchange, data: bytes) -> None:
-        if exchange.decoder is not None:
-            try:
-                exchange.decoder.dataReceived(data)
-            except _MalformedChunkedDataError:
-                self.close()
-            return
-        rest = b""
-        if exchange.remaining_bytes is not None:
-            data, rest = data[: exchange.remaining_bytes], data[exchange.remaining_bytes :]
-            exchange.remaining_bytes -= len(data)
-        if data:
+        if exchange.decode is not None:
+            exchange.decode(data)
+        elif data:
             exchange.write(data)
-        if exchange.remaining_bytes == 0:
-            self._response_ended(rest)
 
     def _response_ended(self, rest: bytes) -> None:
         exchange, self._exchange = self._exchange, None

@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from attrs import frozen
-from twisted.web.http_headers import Headers
 
 from penncloud.platform.addresses import is_loopback, normal_host, parse_ip
 from penncloud.platform.cache import memoized
@@ -128,10 +127,9 @@ def mark_relayed(head: Head, peer: Client, trusted: TrustedProxies) -> None:
 
 
 def request_headers(
-    headers: Headers, client: Client, trusted: TrustedProxies, request_id: str, proxy_token: str
+    received: Fields, client: Client, trusted: TrustedProxies, request_id: str, proxy_token: str
 ) -> list[Header]:
     """Return the headers of a request for the frontend that has `proxy_token`."""
-    received = headers._rawHeaders
     original = original_client(received, client, trusted)
     hosts = received.get(b"X-Forwarded-Host") if client.address in trusted else None
     fields = forwarded_fields(received) | {

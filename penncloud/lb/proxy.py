@@ -333,7 +333,7 @@ class ProxyRequest(BodilessRequest):
             raise NoResponse(f"cannot connect: {error}", can_retry=True) from error
         self._frontend_transport = connection.transport
         headers = request_headers(
-            self.requestHeaders,
+            self.head.fields,
             Client(self.channel.address, self.channel.isSecure()),
             self._proxy.trusted_proxies,
             self._request_id,
@@ -416,7 +416,7 @@ class ProxyRequest(BodilessRequest):
         )
 
     def _forwarding_failed(self, failure: Failure) -> None:
-        if not self._disconnected and not failure.check(CancelledError):
+        if not self.is_gone and not failure.check(CancelledError):
             self.log.failure("forwarding a request failed", failure)
             self._abort()
 

@@ -11,8 +11,9 @@ import re
 from typing import Final
 
 import msgspec
-from twisted.web.http_headers import InvalidHeaderName, _nameEncoder
+from twisted.web.http_headers import Headers, InvalidHeaderName
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 
 # Forms and cookies of ours are far smaller.
@@ -29,8 +30,14 @@ _REQUEST_LINE: Final = re.compile(rb"(%b) ([\x21-\xb0]+) (HTTP/1\.[01])" % _TOKE
 
 # Values of headers by their `field_name`, as in Twisted's `Headers`.
 Fields = dict[bytes, list[bytes]]
-# Returns the usual spelling of a header's name, such as b"Content-Length".
-field_name: Final = _nameEncoder.encode
+
+
+@memoized(256)
+def field_name(name: bytes | str) -> bytes:
+    """Return the usual spelling of a header's name, such as b"Content-Length". Raises InvalidHeaderName."""
+    headers = Headers()
+    headers.setRawHeaders(name, [])
+    return next(headers.getAllRawHeaders())[0]
 
 
 class InvalidHead(PennCloudError):
@@ -106,7 +113,7 @@ class HeadParser:
         if not separator or 0 in value or 10 in value or 13 in value:
             raise InvalidHead
         if len(name) > _MAX_NAME_BYTES and re.fullmatch(_TOKEN, name):
-            return  # `field_name` would keep 10,000 such names in memory for ever.
+            return  # Twisted would keep 10,000 such names in memory for ever.
         try:
             # A name has no spaces, so this also refuses a continued line (RFC 9112, 5.2).
             fields.setdefault(field_name(name), []).append(value.strip(b" \t"))

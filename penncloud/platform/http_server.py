@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from twisted.internet.interfaces import IDelayedCall, ISSLTransport
-from twisted.internet.protocol import connectionDone
+from twisted.internet.interfaces import IDelayedCall, IPushProducer, ISSLTransport, ITCPTransport
+from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
-from twisted.web.http import HTTPChannel, _ChunkedTransferDecoder, _IdentityTransferDecoder
 from twisted.web.http_headers import Headers
 from twisted.web.server import Request, Site
 
@@ -16,6 +15,12 @@ from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
 from penncloud.platform.http_head import Fields, Head, HeadParser, InvalidHead
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
+from penncloud.platform.twisted_internals import (
+    UpgradeHook,
+    body_decoder,
+    header_fields,
+    set_header_fields,
+)
 
 # Seconds without a byte from the client after which a connection is closed.
 IDLE_S: Final = 60
@@ -27,6 +32,8 @@ _SEND_S: Final = 300.0
 _SEND_BYTES_PER_S: Final = 2048
 # After so many pipelined requests that were answered at once, other clients have their turn.
 _REQUESTS_IN_A_ROW: Final = 4
+# During a request, the client is read until so much waits. Only reading shows that it has gone.
+_MAX_PIPELINED_BYTES: Final = 16 * 1024
 CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
@@ -40,14 +47,20 @@ class ClientRequest(Request):
     channel: ClientChannel
     # Whether the connection has changed to another protocol.
     is_upgraded = False
+    # Whether the client has closed the connection.
+    is_gone = False
 
     def __init__(self, channel: ClientChannel, head: Head) -> None:
         super().__init__(channel)
         self.head = head
         self.method, self.uri, self.clientproto = head.method, head.target, head.version
         self.path = head.target.partition(b"?")[0]
-        self.requestHeaders._rawHeaders = head.fields
+        set_header_fields(self.requestHeaders, head.fields)
         self.received_cookies = head.cookies
+
+    def connectionLost(self, reason: Any) -> None:
+        self.is_gone = True
+        super().connectionLost(reason)
 
     def head_received(self) -> None:
         self.gotLength(self.head.length)
@@ -57,14 +70,6 @@ class ClientRequest(Request):
     def body_awaited(self) -> None:
         pass
 
-    def write(self, data: bytes) -> None:
-        if self.chunked and data and not (self.finished or self._disconnected):
-            # Twisted would hand over four pieces, which is much of the cost of an event in a stream.
-            self.sentLength += len(data)
-            self.channel.write(b"%x\r\n%b\r\n" % (len(data), data))
-        else:
-            super().write(data)
-
     def response_begins(self, fields: Fields) -> None:
         """Complete the headers of the response, which are about to be sent."""
 
@@ -72,13 +77,17 @@ class ClientRequest(Request):
         """Called when the whole response has been written, or the connection was upgraded."""
 
 
-class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
-    """Connection of one client to a `ClientSite`. It has at most one request at a time."""
+class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
+    """Connection of one client to a `ClientSite`. It has at most one request at a time.
+
+    It has the methods of `HTTPChannel` that a `Request` calls. A subclass would need its private state.
+    """
 
     site: ClientSite
     transport: Any
-    _networkProducer: Any
-    requests: list[ClientRequest]
+    # Whether another request may follow the present one.
+    persistent: int = True
+    has_whole_request = False
     # Headers of the answers to requests that cannot be parsed.
     error_headers: Sequence[tuple[bytes, bytes]] = ()
     _send_deadline: IDelayedCall | None = None
@@ -91,6 +100,12 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
     _next_turn: IDelayedCall | None = None
     # The protocol that has replaced HTTP.
     _successor: Any = None
+    _buffer = b""
+    # Takes the body of the present request, until that is complete.
+    _decode: Callable[[bytes], None] | None = None
+    _producer: IPushProducer | None = None
+    _is_reading = False
+    _is_send_buffer_full = False
     _is_client_paused = False
     _is_closing = False
     _is_balancer = False
@@ -98,8 +113,11 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
     def connectionMade(self) -> None:
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
         self._parser = HeadParser()
-        super().connectionMade()
-        # Twisted would find these out again for each request.
+        self.requests: list[ClientRequest] = []
+        if ITCPTransport.providedBy(self.transport):
+            self.transport.setTcpNoDelay(True)
+        self.setTimeout(self.timeOut)
+        self.transport.registerProducer(self, True)
         self._host, self._peer = self.transport.getHost(), self.transport.getPeer()
         self._is_secure: bool = ISSLTransport.providedBy(self.transport)
         self.address = str(getattr(self._peer, "host", ""))
@@ -115,7 +133,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         for timer in (self._abort, self._next_turn):
             if timer is not None and timer.active():
                 timer.cancel()
-        super().connectionLost(reason)
+        for request in self.requests:
+            request.connectionLost(reason)
         if self._successor is not None:
             self._successor.connectionLost(reason)
 
@@ -129,10 +148,6 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         return self._is_secure
 
     @property
-    def has_whole_request(self) -> bool:
-        return bool(self._handlingRequest)
-
-    @property
     def is_upgraded(self) -> bool:
         return self._successor is not None
 
@@ -140,30 +155,32 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         if self._is_closing:
             return
         self._buffer += data
-        # A request that ends at once hands back the data behind it.
-        if self._busyReceiving or self._next_turn is not None:
+        # A request that ends at once calls this again, for the data behind it.
+        if self._is_reading or self._next_turn is not None:
             return
         self.resetTimeout()
-        self._busyReceiving = True
+        self._is_reading = True
         try:
             self._read_buffer()
         except InvalidHead as error:
             self.refuse(error.status)
         finally:
-            self._busyReceiving = False
+            self._is_reading = False
         self._update_silence()
 
     def _read_buffer(self) -> None:
         requests = 0
         while self._buffer and not self._is_closing:
             if self._successor is not None:
-                self._successor.dataReceived(self.clearLineBuffer())
-            elif not self.line_mode:
-                self.rawDataReceived(self.clearLineBuffer())
+                self._successor.dataReceived(self._take_buffer())
+            elif self._decode is not None:
+                self._decode(self._take_buffer())
+            elif self.has_whole_request:
                 self._limit_pipelined_data()
-            elif self._waitingForTransport:
+                return
+            elif self._is_send_buffer_full:
                 # Further responses would pile up in memory. `resumeProducing` continues.
-                self._networkProducer.pauseProducing()
+                self.transport.pauseProducing()
                 return
             elif requests == _REQUESTS_IN_A_ROW:
                 self._wait_for_turn()
@@ -176,39 +193,37 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
                 requests += 1
                 self._begin_request(head)
 
+    def _take_buffer(self) -> bytes:
+        data, self._buffer = self._buffer, b""
+        return data
+
     def _limit_pipelined_data(self) -> None:
-        # Twisted does not apply its limit to the data behind a body, or while the client does not read.
-        if sum(map(len, self._dataBuffer)) > self._optimisticEagerReadSize and not self._is_closing:
-            self._networkProducer.pauseProducing()
+        is_full = self.has_whole_request and len(self._buffer) > _MAX_PIPELINED_BYTES
+        if is_full and not self._is_closing:
+            self.transport.pauseProducing()
 
     def _wait_for_turn(self) -> None:
-        self._networkProducer.pauseProducing()
+        self.transport.pauseProducing()
         self._next_turn = self.callLater(0, self._take_turn)
 
     def _take_turn(self) -> None:
         self._next_turn = None
-        if not self._waitingForTransport:
-            self._networkProducer.resumeProducing()
+        if not self._is_send_buffer_full:
+            self.transport.resumeProducing()
         self.dataReceived(b"")
 
     def _begin_request(self, head: Head) -> None:
         self._stop_headers_timeout()
         self._transferred_bytes = 0
-        self._command, self._path, self._version = head.method, head.target, head.version
         is_last = b"close" in head.first(b"Connection").lower().split(b" ")
         self.persistent = head.version == b"HTTP/1.1" and not is_last
         request = self.site.create_request(self, head)
         self.requests.append(request)
         request.head_received()
         if head.length == 0:
-            self.allContentReceived()
+            self._body_ended(b"")
             return
-        self.setRawMode()
-        callbacks = self._body_received, self._finishRequestBody
-        if head.length is None:
-            self._transferDecoder = _ChunkedTransferDecoder(*callbacks)
-        else:
-            self._transferDecoder = _IdentityTransferDecoder(head.length, *callbacks)
+        self._decode = body_decoder(head.length, self._body_received, self._body_ended, self.refuse)
         if head.length is None or head.length > len(self._buffer):
             request.body_awaited()
 
@@ -217,10 +232,14 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         if self.requests:
             self.requests[0].handleContentChunk(data)
 
-    def allContentReceived(self) -> None:
+    def _body_ended(self, rest: bytes) -> None:
+        self._decode, self._buffer = None, rest + self._buffer
         # A request that expects "100 Continue" can end before its body.
         if self.requests:
-            super().allContentReceived()
+            self.setTimeout(None)
+            self.has_whole_request = True
+            head = self.requests[0].head
+            self.requests[0].requestReceived(head.method, head.target, head.version)
 
     def replace_request(self, request: ClientRequest) -> None:
         """Let `request` answer in place of the present one, which must have written nothing."""
@@ -234,27 +253,29 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self._successor = protocol
         self.idle_timeout.close()
         self._stop_send_deadline()
-        self._waitingForTransport = False
-        self._networkProducer.unregisterProducer()
-        self._networkProducer.resumeProducing()
+        self._is_send_buffer_full = False
+        self.transport.unregisterProducer()
+        self.transport.resumeProducing()
         self._update_silence()
         request = self.requests[0]
         request.is_upgraded, request.startedWriting, request.code = True, True, 101
         request.response_ended()
-        if early := b"".join(self._dataBuffer):
-            self._buffer, self._dataBuffer = early + self._buffer, []
+        if self._buffer and not self._is_reading:
             self._wait_for_turn()
         protocol.makeConnection(self.transport)
 
-    # Called by `twisted.web.websocket`.
-    _protocolUpgradeForWebsockets = upgrade
-
     def requestDone(self, request: Any) -> None:
-        # Twisted would restore the timeout of the moment at which the body was complete, see
-        # `pause_client`.
-        self._savedTimeOut = self.site.timeOut
+        self.requests.remove(request)
         self._is_client_paused = False
-        super().requestDone(request)
+        if not self._is_send_buffer_full:
+            self.transport.resumeProducing()
+        if not self.persistent:
+            self.loseConnection()
+            return
+        self.has_whole_request = False
+        self.setTimeout(self.site.timeOut)
+        if self._buffer:
+            self.dataReceived(b"")
         self._update_silence()
 
     def trust_balancer(self) -> None:
@@ -279,18 +300,17 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
 
     def resume_client(self) -> None:
         self._is_client_paused = False
-        if not self._handlingRequest:
+        if not self.has_whole_request:
             self.setTimeout(self.site.timeOut)
         self.transport.resumeProducing()
         self._limit_pipelined_data()
         self._update_silence()
 
     def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
-        fields = headers._rawHeaders
+        fields = header_fields(headers)
         self.requests[0].response_begins(fields)
         if not self.persistent:
             fields[b"Connection"] = [b"close"]
-        # Twisted hands four pieces for each header to the transport, which checks each.
         lines = [b"%b: %b\r\n" % (name, each) for name, values in fields.items() for each in values]
         self.transport.write(b"%b %b %b\r\n%b\r\n" % (version, code, reason, b"".join(lines)))
 
@@ -299,21 +319,39 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self.transport.write(data)
 
     def writeSequence(self, iovec: Sequence[bytes]) -> None:
-        self._allow_time_to_send(sum(map(len, iovec)))
-        self.transport.writeSequence(iovec)
+        self.write(b"".join(iovec))
+
+    def registerProducer(self, producer: IPushProducer, streaming: bool) -> None:
+        assert streaming, "only push producers are supported"
+        self._producer = producer
+
+    def unregisterProducer(self) -> None:
+        self._producer = None
+
+    def stopProducing(self) -> None:
+        if self._producer is not None:
+            self._producer.stopProducing()
 
     def pauseProducing(self) -> None:
         """Called by the transport when its send buffer is full."""
-        super().pauseProducing()
+        self._is_send_buffer_full = True
+        if self._producer is not None:
+            self._producer.pauseProducing()
+        if not self.has_whole_request:
+            self.transport.pauseProducing()
         self._start_send_deadline()
         self._update_silence()
 
     def resumeProducing(self) -> None:
         """Called by the transport when its send buffer is empty."""
         self._stop_send_deadline()
-        super().resumeProducing()
+        self._is_send_buffer_full = False
+        if self._producer is not None:
+            self._producer.resumeProducing()
+        if not self.has_whole_request:
+            self.transport.resumeProducing()
         if self._next_turn is not None:
-            self._networkProducer.pauseProducing()
+            self.transport.pauseProducing()
         elif self._buffer and not self.requests:
             self._wait_for_turn()
         self._update_silence()
@@ -323,10 +361,10 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self._is_closing = True
         self._start_send_deadline()
         self._update_silence()
-        super().loseConnection()
+        self.transport.unregisterProducer()
+        self.transport.loseConnection()
 
-    # These replace methods that log each closed connection, which would fill the log during an
-    # attack.
+    # These log nothing, because an attack would fill the log.
 
     def timeoutConnection(self) -> None:
         self.loseConnection()
@@ -341,7 +379,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         else:
             self._abort = self.callLater(seconds, self.forceAbortClient)
 
-    def refuse(self, status: bytes) -> None:
+    def refuse(self, status: bytes = b"400 Bad Request") -> None:
         """Answer a request that cannot be parsed, and close the connection."""
         self._stop_headers_timeout()
         lines = [b"HTTP/1.1 " + status, b"content-length: 0"]
@@ -349,15 +387,11 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self.transport.write(b"\r\n".join([*lines, b"connection: close", b"", b""]))
         self.loseConnection()
 
-    def _respondToBadRequestAndDisconnect(self) -> None:
-        # Twisted's answer to what it cannot parse has no headers at all.
-        self.refuse(b"400 Bad Request")
-
     def _update_silence(self) -> None:
-        if self._busyReceiving:
+        if self._is_reading:
             return  # `dataReceived` does it at its end.
-        is_sending = self._waitingForTransport or self._is_closing
-        is_working = self._successor is None and (self._handlingRequest or self._is_client_paused)
+        is_sending = self._is_send_buffer_full or self._is_closing
+        is_working = self._successor is None and (self.has_whole_request or self._is_client_paused)
         self.site.connections.set_silent(self, is_sending or not is_working)
 
     def _start_headers_timeout(self) -> None:
@@ -377,7 +411,7 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
 
     def _allow_time_to_send(self, size_bytes: int) -> None:
         self._count_transfer(size_bytes)
-        if not self._waitingForTransport:
+        if not self._is_send_buffer_full:
             # Of earlier writes the transport has at most 512 KiB left, for which _SEND_S is enough.
             self._unsent_bytes = 0
         self._unsent_bytes += size_bytes

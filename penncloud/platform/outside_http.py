@@ -16,7 +16,6 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from attrs import define, evolve, frozen
-from twisted.internet._sslverify import ClientTLSOptions
 from twisted.internet.defer import Deferred
 from twisted.internet.endpoints import TCP4ClientEndpoint, TCP6ClientEndpoint, wrapClientTLS
 from twisted.internet.error import ConnectError
@@ -37,6 +36,7 @@ from penncloud.platform.addresses import is_public
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.twisted_internals import client_tls
 
 USER_AGENT: Final = "PennCloud"
 _CONNECT_TIMEOUT_S: Final = 3
@@ -154,7 +154,7 @@ class OutsideHttp:
 
     def verified_tls(self, host: str) -> Any:
         """Return the options for a connection that requires a valid public certificate of `host`."""
-        return ClientTLSOptions(self._tls_options._makeTLSConnection, host)
+        return client_tls(self._tls_options, host)
 
     @cached_property
     def _tls_options(self) -> Any:

@@ -14,6 +14,7 @@ from twisted.names.error import DNSNameError, DNSServerError
 from twisted.python.failure import Failure
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.twisted_internals import LookupHook
 
 if TYPE_CHECKING:
     from penncloud.platform.name_servers import Address, Answer, NameServers
@@ -34,7 +35,7 @@ _ANSWER_BYTES: Final = 300
 _Question = tuple[bytes, int]
 
 
-class Resolver(ResolverBase):
+class Resolver(LookupHook, ResolverBase):
     """Implements Twisted's IResolver. Names are complete: no search domains or hosts file apply.
 
     Lookups fail with DNSNameError or DNSServerError. Equal lookups share their queries, and cancelling one
@@ -67,7 +68,7 @@ class Resolver(ResolverBase):
 
         return NameServers(self._reactor)
 
-    def _lookup(self, name: bytes, cls: int, type: int, timeout: Any) -> Deferred[Any]:
+    def look_up(self, name: bytes, cls: int, type: int, timeout: Any) -> Deferred[Any]:
         return Deferred.fromCoroutine(self._sections(name, type))
 
     async def _sections(self, name: bytes, record_type: int) -> tuple[list[Any], ...]:

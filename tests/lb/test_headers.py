@@ -11,7 +11,11 @@ class HeaderTests(SynchronousTestCase):
     def forwarded(self, trusted: tuple[str, ...] = (), **given: str) -> dict[str, list[str]]:
         headers = Headers({name.replace("_", "-"): [value] for name, value in given.items()})
         sent = request_headers(
-            headers, Client("10.0.0.9", True), TrustedProxies(trusted), "r1", "token"
+            dict(headers.getAllRawHeaders()),
+            Client("10.0.0.9", True),
+            TrustedProxies(trusted),
+            "r1",
+            "token",
         )
         by_name: dict[str, list[str]] = {}
         for name, value in sent:

@@ -41,6 +41,7 @@ from penncloud.platform.tls.credentials import (
     Verification,
 )
 from penncloud.platform.tls.removed_machines import RemovedMachines, machine_number
+from penncloud.platform.twisted_internals import abort_tls, send_end_of_tls
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
 CHECK_INTERVAL_S: Final = 30.0
@@ -150,27 +151,23 @@ class _TlsTransport(BufferingTLSTransport):
 
     def _end_tls(self) -> None:
         """Send the end of TLS. Everything that is sent later is not encrypted."""
-        tls: Any = self
-        tls._tlsConnection.shutdown()
-        tls._flushSendBIO()
-        tls._lostTLSConnection = self._has_ended_tls = True
+        send_end_of_tls(self)
+        self._has_ended_tls = True
         directlyProvides(self, providedBy(self.transport))
         for name in _TRANSPORT_METHODS:
             setattr(self, name, getattr(self.transport, name))
 
     def _wait_for_end_of_tls(self, record: bytes) -> None:
-        tls: Any = self
-        tls._tlsConnection.bio_write(record)
+        self.getHandle().bio_write(record)
         try:
-            tls._tlsConnection.recv(1)
+            self.getHandle().recv(1)
         except SSL.WantReadError:
             return  # a session ticket
         except SSL.ZeroReturnError:
             self.is_local = False
-            tls.dataReceived = self.wrappedProtocol.dataReceived
+            self.dataReceived = self.wrappedProtocol.dataReceived  # type: ignore[method-assign]
         except SSL.Error:
-            tls._reason = Failure()
-            self.abortConnection()
+            abort_tls(self, Failure())
 
     @property
     def version_error(self) -> str:

@@ -197,7 +197,7 @@ class WebRequest(ClientRequest):
             super().finish()
         elif not self._has_started:
             self._start()
-        if self._forwarding is not None and not self.startedWriting and not self._disconnected:
+        if self._forwarding is not None and not self.startedWriting and not self.is_gone:
             self._forwarding.response_pending()
 
     def connectionLost(self, reason: Any) -> None:
@@ -247,7 +247,7 @@ class WebRequest(ClientRequest):
 
     def abort(self) -> None:
         """Give up the request, so that the client does not mistake a part of the response for the whole."""
-        if self._disconnected or self.finished:
+        if self.is_gone or self.finished:
             return
         if self._forwarding is not None and not self.is_upgraded:
             if not self.startedWriting:
@@ -258,7 +258,7 @@ class WebRequest(ClientRequest):
 
     def write(self, data: bytes) -> None:
         """Write a part of the response. Use `send` for large ones."""
-        if not self.startedWriting and not self._is_received and not self._disconnected:
+        if not self.startedWriting and not self._is_received and not self.is_gone:
             # The connection is closed after this response, and the headers have to say so.
             self.channel.persistent = False
         super().write(data)
@@ -269,7 +269,7 @@ class WebRequest(ClientRequest):
         Raises ClientGone, AccessEnded.
         """
         await self.rights.confirm()
-        if self._disconnected:
+        if self.is_gone:
             raise ClientGone("the client closed the connection")
         if self._flow_control is None:
             self._flow_control = FlowControl()
@@ -277,7 +277,7 @@ class WebRequest(ClientRequest):
         self.write(data)
         if self._flow_control.is_paused:
             await self._flow_control.wait()
-        if self._disconnected:
+        if self.is_gone:
             raise ClientGone("the client closed the connection")
 
     async def send_all(self, pieces: AsyncGenerator[bytes, None]) -> None:
@@ -303,7 +303,7 @@ class WebRequest(ClientRequest):
             return
         if self._flow_control is not None and self.producer is not None:
             self.unregisterProducer()
-        if self._is_received or self._disconnected:
+        if self._is_received or self.is_gone:
             super().finish()
             return
         self.channel.persistent = 0
@@ -414,11 +414,6 @@ class WebRequest(ClientRequest):
         return value.decode("ascii", "replace")
 
     # Client
-
-    @property
-    def is_gone(self) -> bool:
-        """Whether the client has closed the connection."""
-        return bool(self._disconnected)
 
     @property
     def login(self) -> Session:

@@ -1,7 +1,7 @@
 """Twisted's WebSocket (RFC 6455) for texts, with limits for clients that are not trusted.
 
 Twisted buffers a message of any length, and answers any number of pings. So a `TextSocket` stands between
-the HTTP channel and Twisted's protocol, and uses private names of the latter.
+the HTTP channel and Twisted's protocol.
 
 What waits to be sent is bounded by the pings: a client cannot answer one without reading all before it.
 """
@@ -24,6 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.http_server import ClientChannel
 from penncloud.platform.i18n import tr
 from penncloud.platform.timeouts import Timeout
+from penncloud.platform.twisted_internals import UpgradeHook, buffered_message_size
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -132,7 +133,7 @@ class TextSocket:
         self._end()
 
 
-class _LimitedChannel(Protocol):
+class _LimitedChannel(UpgradeHook, Protocol):
     """The channel that Twisted upgrades. It passes on the bytes of the real one, up to the limits."""
 
     transport: Any
@@ -144,7 +145,7 @@ class _LimitedChannel(Protocol):
         self._socket = socket
         self._has_overflowed = False
 
-    def _protocolUpgradeForWebsockets(self, protocol: Any) -> None:
+    def upgrade(self, protocol: Any) -> None:
         self._protocol = protocol
         self._channel.upgrade(self)
 
@@ -153,7 +154,7 @@ class _LimitedChannel(Protocol):
 
     def dataReceived(self, data: bytes) -> None:
         self.received_bytes += len(data)
-        buffered = len(self._protocol._textBuffer.data) + len(self._protocol._bytesBuffer.data)
+        buffered = buffered_message_size(self._protocol)
         self._has_overflowed |= self.received_bytes > self._socket.max_received_bytes
         self._has_overflowed |= buffered + len(data) > self._socket.max_message_bytes
         if self._has_overflowed:
