@@ -7,44 +7,176 @@ With a directory, all pages are taken in two sizes, in light and dark, to review
 
 from __future__ import annotations
 
-import shutil
+import json
 import subprocess
 import sys
 import tempfile
 import time
+from contextlib import ExitStack
+from io import BytesIO
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Final
 
-from playwright.sync_api import Page, expect
+from PIL import Image
+from playwright.sync_api import Locator, Page, expect
 
 from penncloud.cli.demo.samples import PASSWORD, PEOPLE
 from penncloud.services.mail.queue.items import Item, Recipient
+from tests.deploy.dns.servers import ZONES, Bind
 from tests.journeys.browser import Chromium, find_chromium
+from tests.journeys.document_case import run_in_editor, source, text_box, wait_for_state
 from tests.journeys.shared import VisitedCluster
+from tests.waiting import PATIENCE_S
 
-_DOCUMENTED: Final = ("mail", "files", "chat", "admin")
-# So that the README loads quickly.
+_DOMAIN: Final = ZONES[0]
+_MACHINE_PASSWORD: Final = "words for machines"
+_MINUTES: Final = """# Minutes of the board
+
+Present: **Ada**, **Grace** and **Linus**.
+
+## Summer party
+
+We meet in the garden on the last Friday of June.
+
+- [x] Book the garden
+- [ ] Send the invitations
+"""
+_NEWCOMERS: Final = """name,email,groups
+Mary Somerville,mary@example.org,"lab, board"
+Alan Turing,alan@example.org,lab
+"""
+# So that the pages load quickly.
 _MAX_PICTURE_BYTES: Final = 200 * 1024
 _SIZES: Final = {"": {"width": 1280, "height": 800}, "-phone": {"width": 390, "height": 844}}
 
 
-class Photographer:
-    """Opens pages of a cluster and takes screenshots."""
+def _log_in(cluster: VisitedCluster, browser: Chromium, name: str) -> Page:
+    page = browser.visitor(name, base_url=cluster.frontend_url(1)).page
+    page.goto("/login")
+    page.get_by_label("Username").fill(name)
+    page.get_by_label("Password").fill(PASSWORD)
+    page.get_by_role("button", name="Log in", exact=True).click()
+    expect(page.get_by_role("heading", name=f"Hello, {name}")).to_be_visible()
+    return page
 
-    def __init__(
-        self, cluster: VisitedCluster, browser: Chromium, target: Path, is_review: bool
-    ) -> None:
+
+class ManualPictures:
+    """Does the usual tasks of the manual in a page, and takes a picture of each."""
+
+    def __init__(self, page: Page, target: Path) -> None:
+        self._page = page
+        self._target = target
+
+    def take_user_pages(self) -> None:
+        page = self._page
+        for name, path, height in (
+            ("mail", "/mail/inbox/7", 760),
+            ("chat", "/chat/c/general", 760),
+            ("notifications", "/notifications", 480),
+            ("search", "/search?q=Thursday", 560),
+            ("home", "/", 570),
+            ("files", "/files/", 760),
+        ):
+            self._open(path, height)
+            self._save(name)
+        page.get_by_role("button", name="Share Photos").click()
+        dialog = page.get_by_role("dialog", name="Share “Photos”")
+        expect(dialog.get_by_label("Add people")).to_be_visible()
+        self._save("sharing", dialog)
+        self._open("/calendar?view=week")
+        expect(page.locator(".ec-event").first).to_be_visible()
+        self._save("calendar")
+        self._open("/contacts", 560)
+        page.get_by_role("link", name="Amara Okafor").click()
+        expect(page.get_by_role("heading", name="Amara Okafor")).to_be_visible()
+        self._save("contacts")
+        self._take_document()
+
+    def _take_document(self) -> None:
+        page = self._page
+        self._open("/file/edit?folder=root&name=notes.md", 520)
+        wait_for_state(page, "saved")
+        start = _MINUTES.index("last Friday")
+        change = {
+            "changes": {"from": 0, "to": len(source(page)), "insert": _MINUTES},
+            "selection": {"anchor": start, "head": start + len("last Friday")},
+        }
+        text_box(page).focus()
+        run_in_editor(page, f"view.dispatch({json.dumps(change)})")
+        page.get_by_role("button", name="Comment on the selection").click()
+        comments = page.get_by_role("region", name="Comments")
+        comments.get_by_role("textbox").fill("Would Saturday suit more people?")
+        comments.get_by_role("button", name="Comment", exact=True).click()
+        expect(comments.get_by_role("button", name="Resolve", exact=True)).to_be_visible()
+        wait_for_state(page, "saved")
+        self._save("document")
+
+    def take_admin_pages(self, name_server: Bind, backups: Path) -> None:
+        page = self._page
+        self._open("/admin/import", 480)
+        page.get_by_label("Addresses, or cells").fill(_NEWCOMERS)
+        page.get_by_role("button", name="Preview").click()
+        expect(page.get_by_role("button", name="Import 2 rows")).to_be_visible()
+        self._save("invite")
+        self._open("/admin/users", 480)
+        self._save("users")
+        self._open("/admin/servers")
+        self._save("machines")
+
+        self._open("/admin/backups", 650)
+        page.get_by_label("Target").first.fill(str(backups))
+        page.get_by_role("button", name="Start backing up").click()
+        page.get_by_role("link", name="I have saved it").click()
+        expect(page.locator("#backup-state")).to_contain_text("Intact")
+        # A temporary directory would be a bad example. The form is not sent.
+        page.get_by_label("Target").first.fill("/mnt/backup")
+        self._save("backups")
+        self._open("/admin")
+        expect(page.get_by_text("Still checking")).to_be_hidden()
+        self._save("admin")
+
+        self._open("/admin/dns", 870)
+        form = page.locator("#dns-preview")
+        form.locator("[name=provider]").select_option("rfc2136")
+        form.locator("[name=server]").fill(name_server.provider.server)
+        form.locator("[name=key]").fill(name_server.provider.key)
+        form.get_by_label("Password for adding machines").fill(_MACHINE_PASSWORD)
+        form.get_by_role("button", name="Show the changes").click()
+        expect(page.get_by_role("button", name="Make these changes")).to_be_visible()
+        self._save("mail-setup")
+
+    def _open(self, path: str, height: int = 760) -> None:
+        self._page.set_viewport_size({"width": 1200, "height": height})
+        self._page.goto(path)
+
+    def _save(self, name: str, part: Locator | None = None) -> None:
+        """Save the window or a part of it. With 256 colours, the file is much smaller."""
+        self._page.wait_for_load_state("load")
+        self._page.evaluate("document.fonts.ready")
+        self._page.mouse.move(0, 0)
+        picture = (part or self._page).screenshot(animations="disabled", caret="hide")
+        path = self._target / f"{name}.png"
+        reduced = Image.open(BytesIO(picture)).quantize(method=Image.Quantize.MAXCOVERAGE, kmeans=1)
+        reduced.save(path, optimize=True)
+        if path.stat().st_size > _MAX_PICTURE_BYTES:
+            raise SystemExit(f"{path} is larger than {_MAX_PICTURE_BYTES} bytes")
+
+
+class ReviewPictures:
+    """Takes pages in two sizes, in light and dark."""
+
+    def __init__(self, cluster: VisitedCluster, browser: Chromium, target: Path) -> None:
         self._cluster = cluster
         self._browser = browser
         self._target = target
-        self.is_review = is_review
 
     def run(self) -> None:
         base = self._cluster.frontend_url(1)
         page = self._browser.visitor("somebody").page
         for name in ("login", "signup", "forgot"):
             self._take(page, f"{base}/{name}", name)
-        page = self._log_in(PEOPLE[0])
+        page = _log_in(self._cluster, self._browser, PEOPLE[0])
         for name, path in (
             ("home", "/"),
             ("files", "/files/"),
@@ -69,9 +201,7 @@ class Photographer:
         expect(page.get_by_role("heading", name="Two-factor authentication")).to_be_visible()
         self._take(page, base + "/account/two-factor", "two-factor")
         self._take(page, base + "/account/two-factor/app", "authenticator-app")
-        # Otherwise, a banner asks to change the default password.
-        self._cluster.penncloud("user", "passwd", "admin", stdin=PASSWORD.encode() + b"\n")
-        page = self._log_in("admin")
+        page = _log_in(self._cluster, self._browser, "admin")
         page.goto(base + "/admin/servers/storage-2/stop")
         page.locator("#confirm").fill("storage-2")
         page.get_by_role("button", name="Stop storage-2").click()
@@ -111,7 +241,7 @@ class Photographer:
                 id=f"{number:032x}.0",
                 message_id=f"{number:032x}",
                 user=PEOPLE[0],
-                sender=f"{PEOPLE[0]}@penncloud",
+                sender=f"{PEOPLE[0]}@{_DOMAIN}",
                 recipients=[Recipient(recipient, status, reply, f"mx.{domain}")],
                 created=now - (30 - 10 * number) * 3600,
                 due=now + 1800,
@@ -138,23 +268,10 @@ class Photographer:
             demo.terminate()
             demo.wait()
 
-    def _log_in(self, name: str) -> Page:
-        page = self._browser.visitor(name).page
-        page.goto(self._cluster.frontend_url(1) + "/login")
-        page.get_by_label("Username").fill(name)
-        page.get_by_label("Password").fill(PASSWORD)
-        page.get_by_role("button", name="Log in", exact=True).click()
-        expect(page.get_by_role("heading", name=f"Hello, {name}")).to_be_visible()
-        return page
-
     def _take(self, page: Page, url: str, name: str) -> None:
-        if not self.is_review and name not in _DOCUMENTED:
-            return
         for suffix, size in _SIZES.items():
             page.set_viewport_size(size)  # type: ignore[arg-type]
             for scheme in ("light", "dark"):
-                if not self.is_review and (suffix or scheme == "dark"):
-                    continue
                 page.emulate_media(color_scheme=scheme)
                 page.goto(url)
                 page.wait_for_load_state("load")
@@ -163,8 +280,6 @@ class Photographer:
                 dark = "-dark" if scheme == "dark" else ""
                 path = self._target / f"{name}{suffix}{dark}.png"
                 page.screenshot(path=path, animations="disabled", caret="hide")
-                if path.stat().st_size > _MAX_PICTURE_BYTES:
-                    raise SystemExit(f"{path} is larger than {_MAX_PICTURE_BYTES} bytes")
 
 
 def main() -> None:
@@ -173,21 +288,27 @@ def main() -> None:
     chromium = find_chromium()
     if chromium is None:
         raise SystemExit("the pictures need chromium")
-    root = tempfile.mkdtemp(prefix="penncloud-pictures-")
-    cluster = VisitedCluster(root + "/data", ("--demo",))
-    try:
+    expect.set_options(timeout=PATIENCE_S * 1000)
+    with ExitStack() as stack:
+        root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-")))
+        name_server = Bind(SimpleNamespace(mktemp=lambda: root / "dns", addCleanup=stack.callback))
+        resolver = f"--set=smtp.resolver={name_server.provider.server}"
+        cluster = VisitedCluster(str(root / "data"), ("--demo", f"--domain={_DOMAIN}", resolver))
+        stack.callback(cluster.kill_all)
         cluster.start()
+        # Otherwise, a banner asks to change the default password.
+        cluster.penncloud("user", "passwd", "admin", stdin=PASSWORD.encode() + b"\n")
+        cluster.penncloud("node", "password", stdin=_MACHINE_PASSWORD.encode() + b"\n")
         browser = Chromium(chromium)
-        try:
-            photographer = Photographer(cluster, browser, target, len(sys.argv) > 1)
-            photographer.run()
-            if photographer.is_review:
-                photographer.take_components()
-        finally:
-            browser.close()
-    finally:
-        cluster.kill_all()
-        shutil.rmtree(root, ignore_errors=True)
+        stack.callback(browser.close)
+        if len(sys.argv) > 1:
+            review = ReviewPictures(cluster, browser, target)
+            review.run()
+            review.take_components()
+        else:
+            ManualPictures(_log_in(cluster, browser, PEOPLE[0]), target).take_user_pages()
+            console = ManualPictures(_log_in(cluster, browser, "admin"), target)
+            console.take_admin_pages(name_server, root / "backups")
 
 
 if __name__ == "__main__":
