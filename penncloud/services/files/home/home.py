@@ -3,21 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import (
-    AsyncGenerator,
-    AsyncIterator,
-    Awaitable,
-    Callable,
-    Mapping,
-    Sequence,
-)
-from functools import partial
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from typing import Unpack
 
 import msgspec
 from attrs import evolve, frozen
 
-from penncloud.services.base.blobs import INLINE_BYTES
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.trash import Trash, TrashPage
@@ -29,22 +20,11 @@ from penncloud.services.files.home.teams import Teams
 from penncloud.services.files.home.transfers import CompleteCopy, Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload, upload_content
-from penncloud.services.files.tree.entries import (
-    ROOT,
-    SEPARATOR,
-    Entry,
-    FileVersion,
-    Folder,
-    Item,
-)
+from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, FileVersion, Folder, Item
 from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.space import Space
-from penncloud.services.files.writing.uploads import (
-    FileOptions,
-    Upload,
-    Uploads,
-)
+from penncloud.services.files.writing.uploads import FileOptions, Upload
 from penncloud.store.table import PAGE_CELLS
 
 
@@ -207,15 +187,6 @@ class Home:
         """Create a file with this content. Repeating it with the same `upload_id` returns the first file."""
         return await upload_content(self.places, folder_id, name, content, upload_id, **options)
 
-    def unread_creation(
-        self, path: tuple[str, ...], content: bytes
-    ) -> Callable[..., Awaitable[Entry | None]] | None:
-        """Return `Uploads.create_unread` for a file, to be called with options, if it is worth trying."""
-        hint = self.places.trees.memory.hints.upload(self.own.user, path)
-        if hint is None or len(content) > INLINE_BYTES:
-            return None
-        return partial(Uploads(self.own).create_unread, hint, path[-1], content)
-
     async def move(
         self,
         items: Sequence[Item],
@@ -249,7 +220,7 @@ class Home:
         )
         return place.seen(changed)
 
-    # -- the trash ---------------------------------------------------------------------------------------
+    # -- the trash -------------------------------------------------------------------------------------
 
     async def delete(self, items: Sequence[Item]) -> BatchResult:
         """Move files and folders to the trash. `restore` accepts the `trash_ids` of the result."""
@@ -300,7 +271,7 @@ class Home:
         await self.places.place(place.seen_id(trashed.entry.folder))
         return place.seen(await Trash(place.tree).restore(own_id))
 
-    # -- versions ----------------------------------------------------------------------------------------
+    # -- versions --------------------------------------------------------------------------------------
 
     async def versions(self, file: Entry) -> Sequence[FileVersion]:
         """Return the earlier contents of a file, oldest first."""

@@ -39,9 +39,9 @@ from penncloud.services.files.tree.cells import (
     entry_column,
     is_id,
 )
-from penncloud.services.files.tree.entries import ROOT, BadName, clean_name
+from penncloud.services.files.tree.entries import ROOT, BadName, Folder, clean_name
 from penncloud.services.files.tree.folder_sizes import ROOT_COLUMNS, SIZES, size_columns
-from penncloud.services.files.tree.path_hints import Hint, OwnerHint, PathHints
+from penncloud.services.files.tree.path_hints import Hint, OwnerHint, PathHints, UploadHint
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.identity.accounts import ACCOUNT, find_account
 from penncloud.services.identity.grants import Grants
@@ -241,9 +241,24 @@ class PathReader:
         """Drop what was loaded, because time passes."""
         self._table.forget()
 
-    def has_loaded(self, owner: str, column: Column[Any]) -> bool:
-        """Return whether a cell of a tree can be read without a request."""
-        return self._table.slot(FILE_ROWS.open(self._table, owner), column) is not None
+    async def note_upload(
+        self, owner: str, folder: Folder, tree_version: int, now: float, *, is_plain: bool
+    ) -> None:
+        """Renew the `UploadHint` of a folder. `is_plain`: the name was free, and no file is set aside."""
+        self.hints.discard_upload(owner, folder)
+        row = FILE_ROWS.open(self._table, owner)
+        if not is_plain or self._table.slot(row, LOCK_LIST) is None:
+            return
+        locks = await row.read(LOCK_LIST)
+        if all(each.expires <= now for each in locks.value or ()):
+            conditions = [TREE.if_version(tree_version), locks.if_unchanged()]
+            if folder.path:
+                # Both other cells can be missing now, and again in a new account with the same name.
+                node = await row.read(NODES[folder.id])
+                if not node:
+                    return
+                conditions.append(node.if_unchanged())
+            self.hints.set_upload(owner, UploadHint(folder, tuple(conditions)))
 
     async def _with_owner(self, user: str, path: Coroutine[Any, Any, str]) -> str:
         """Load the path of an upload and its owner; at the same time only if both need a request."""

@@ -3,7 +3,7 @@
 `Uploads.start` refuses early what cannot succeed. `Upload.write` streams the content into a blob that nobody
 sees. `Upload.finish` calls `Uploads.store`, which checks everything again and publishes the file with one
 mutation. A small file goes there directly, see `create_file`. Further ones in the same folder need no read,
-see `create_unread`.
+see `unread_uploads`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from penncloud.services.base.blobs import (
 )
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import DAY_AND_ID, IdempotencyMarks, find_mark
-from penncloud.services.base.locks import LOCK_LIST
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.texts import has_words
@@ -34,7 +33,6 @@ from penncloud.services.files.history.versions import (
 )
 from penncloud.services.files.tree.aside import SAVING_S, Aside, find_aside
 from penncloud.services.files.tree.cells import (
-    NODES,
     TREE,
     if_name_unchanged,
     new_id,
@@ -47,14 +45,12 @@ from penncloud.services.files.tree.entries import (
     Changed,
     Entry,
     FilesError,
-    Folder,
     NameTaken,
     NoSuchEntry,
     clean_name,
 )
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
 from penncloud.services.files.tree.index import is_media
-from penncloud.services.files.tree.path_hints import UploadHint
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
@@ -202,36 +198,6 @@ class Uploads:
         start = partial(self.start, folder_id, name, upload_id=upload_id, **options)
         return await upload_whole(start, content)
 
-    async def create_unread(
-        self, hint: UploadHint, name: str, content: bytes, **options: Unpack[FileOptions]
-    ) -> Entry | None:
-        """Like `create_file` for a name that is probably free, without reading the tree.
-
-        Return None, and change nothing, if the hint is outdated, the name is taken or space is short.
-        """
-        tree, folder, size = self._tree, hint.folder, len(content)
-        file, usage = NewFile(folder.id, clean_name(name), **options), await self._space.room()
-        if not usage.can_store(size):
-            return None
-        blob, now = tree.blobs.create_inline(tree.writable_row(), content), tree.now()
-        entry = await self._new_entry(file, file.name, blob.ref, None, now)
-        operations = [
-            *hint.conditions,
-            *blob.publish_operations(),
-            *if_name_unchanged(folder.id, file.name, None),
-            *put_entry(entry),
-            *add_to_sizes((folder, size), now=now),
-            *add_to_used(size, usage.maximum(FILES)),
-        ]
-        try:
-            entry = await self._save(entry, operations, UploadedFile.of(entry, now))
-        except Conflict:
-            if tree.storage.paths is not None:
-                tree.storage.paths.hints.discard_upload(tree.user, folder)
-            return None
-        tree.remember(entry)
-        return entry
-
     async def store(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
@@ -279,7 +245,7 @@ class Uploads:
         if aside is not None and aside.entry.owner:
             raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = tree.now()
-        entry = await self._new_entry(file, name, content, replaced, now)
+        entry = await self.new_entry(file, name, content, replaced, now)
 
         # Make room, but delete no versions for a file that cannot be created.
         replaced_bytes = 0 if replaced is None else replaced.size
@@ -314,37 +280,16 @@ class Uploads:
             *add_to_sizes(*sizes, now=now),
             *add_to_used(added_bytes, usage.maximum(FILES)),
         ]
-        await self._leave_hint(
-            folder,
-            is_plain=existing is None and now - reorganized > SAVING_S,
-            tree_version=tree_version,
-        )
+        if paths := tree.storage.paths:
+            is_plain = existing is None and now - reorganized > SAVING_S
+            await paths.note_upload(tree.user, folder, tree_version, now, is_plain=is_plain)
         try:
-            return await self._save(entry, operations, upload)
+            return await self.save(entry, operations, upload)
         except Conflict:
             await uploaded.check_not_expired()
             raise
 
-    async def _leave_hint(self, folder: Folder, *, is_plain: bool, tree_version: int) -> None:
-        """Prepare `create_unread`. `is_plain`: this upload had a free name, and no file is set aside."""
-        tree, paths = self._tree, self._tree.storage.paths
-        if paths is None:
-            return
-        paths.hints.discard_upload(tree.user, folder)
-        if not is_plain or not paths.has_loaded(tree.user, LOCK_LIST):
-            return
-        locks = await tree.row.read(LOCK_LIST)
-        if all(each.expires <= tree.now() for each in locks.value or ()):
-            conditions = [TREE.if_version(tree_version), locks.if_unchanged()]
-            if folder.path:
-                # Both other cells can be missing now, and again in a new account with the same name.
-                node = await tree.row.read(NODES[folder.id])
-                if not node:
-                    return
-                conditions.append(node.if_unchanged())
-            paths.hints.set_upload(tree.user, UploadHint(folder, tuple(conditions)))
-
-    async def _save(
+    async def save(
         self, entry: Entry, operations: Sequence[SubOperation], upload: UploadedFile
     ) -> Entry:
         """Execute the mutation that publishes a file, and have that indexed. Raises Conflict."""
@@ -359,7 +304,7 @@ class Uploads:
             await tree.index_soon()
         return msgspec.structs.replace(entry, version=version)
 
-    async def _new_entry(
+    async def new_entry(
         self, file: NewFile, name: str, content: BlobRef, replaced: Entry | None, now: float
     ) -> Entry:
         created = now if replaced is None else replaced.created

@@ -30,6 +30,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.paths import CHANGE, DOWNLOAD, PLAIN_DOWNLOAD, UPLOAD, Needs
 from penncloud.services.files.writing.space import Space
+from penncloud.services.files.writing.unread_uploads import create_unread, find_hint
 from penncloud.services.files.writing.uploads import FileOptions
 from penncloud.services.identity.quotas import Usage
 from penncloud.store.table import PAGE_CELLS
@@ -199,13 +200,21 @@ class DavFiles(ResourceTree[File]):
         return await self.write_with(create, checksum, target, overwrite)
 
     async def write_new(self, path: Path, content: bytes) -> File | None:
-        create = self.home.unread_creation(path, content)
-        if create is None:
+        hint = find_hint(self.home.own, path, content)
+        if hint is None:
             return None
         checksum, times = Checksum(self.request.getHeader("oc-checksum")), Times.of(self.request)
         checksum.update(content)
         checksum.check()
-        entry = await create(modified=times.modified, created=times.created, checksum=checksum.text)
+        entry = await create_unread(
+            self.home.own,
+            hint,
+            path[-1],
+            content,
+            modified=times.modified,
+            created=times.created,
+            checksum=checksum.text,
+        )
         if entry is None:
             return None
         times.confirm(self.request)
