@@ -4,5 +4,5 @@
 - `message_commands`, `selected`, `append`, `keywords`: the messages of a folder
 - `fetch`, `structure`, `binary`: the parts of a message
 - `search_commands`, `search`, `search_scope`, `sorting`, `threads`: finding and ordering messages
-- `server`, `connection`, `open_connections`, `context`, `command`, `syntax`: the protocol
+- `connection`, `open_connections`, `context`, `syntax`: the protocol
 """

@@ -12,8 +12,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.imap.command import Command, Methods
-from penncloud.imap.connection import Connection
+from penncloud.imap.connection import Command, Connection, Methods
 from penncloud.imap.context import ImapContext
 from penncloud.imap.namespaces import NamedFolder
 from penncloud.imap.syntax import Arguments, BadCommand, Refused, format_mailbox, quote

@@ -9,8 +9,7 @@ from typing import Final
 from attrs import evolve, frozen
 
 from penncloud.imap.binary import encode_binary_parts
-from penncloud.imap.command import Command
-from penncloud.imap.connection import Connection, Literal
+from penncloud.imap.connection import Command, Connection, Literal
 from penncloud.imap.context import ImapContext
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused

@@ -1,17 +1,17 @@
-"""Connection of an IMAP client: reads lines and literals, and writes with flow control."""
+"""Connection of an IMAP client: reads commands with their literals, and writes with flow control."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Any, Final
 
-from attrs import define
+from attrs import define, frozen
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
-from penncloud.imap.syntax import BadCommand
+from penncloud.imap.syntax import Arguments, BadCommand
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
@@ -243,3 +243,41 @@ class Connection(Protocol, BatchedTimeoutMixin):
             self.transport.resumeProducing()  # TLS ends with a message from the client.
             self.transport.loseConnection()
             self.setTimeout(_CLOSE_TIMEOUT_S)
+
+
+@frozen
+class Command:
+    """`name` is in upper case, such as `UID FETCH`. `literal` is the message of APPEND, not yet received."""
+
+    tag: str
+    name: str
+    arguments: Arguments
+    literal: Literal | None
+
+    @property
+    def by_uid(self) -> bool:
+        """Whether messages are identified by their UIDs."""
+        return self.name.startswith("UID ")
+
+
+# Executes a command, and returns a text for the response. Raises BadCommand, Refused.
+Method = Callable[[Command], Awaitable[str | None]]
+Methods = Mapping[str, Method]
+
+
+def parse_command(data: bytes, literal: Literal | None, *, is_utf8: bool) -> Command:
+    """Split a command into tag, name and arguments. An invalid tag is replaced by `*`."""
+    tag, _, rest = data.partition(b" ")
+    name, _, _ = rest.partition(b" ")
+    if name.upper() == b"UID":
+        name += b" " + rest[len(name) + 1 :].partition(b" ")[0]
+    tag_text = tag.decode("ascii", "replace")
+    if (
+        not tag
+        or not tag.isascii()
+        or not tag_text.isprintable()
+        or set(tag_text) & set('+(){%*"\\')
+    ):
+        tag_text = "*"
+    name_text = name.decode("ascii", "replace").upper()
+    return Command(tag_text, name_text, Arguments(rest[len(name) :], is_utf8=is_utf8), literal)

@@ -8,8 +8,7 @@ from contextlib import suppress
 
 from attrs import frozen
 
-from penncloud.imap.command import Command, Methods
-from penncloud.imap.connection import Connection
+from penncloud.imap.connection import Command, Connection, Methods
 from penncloud.imap.context import ImapContext
 from penncloud.imap.listing import (
     ListedName,

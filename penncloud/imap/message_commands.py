@@ -8,8 +8,7 @@ from typing import Final
 
 from attrs import define, field
 
-from penncloud.imap.command import Command, Methods
-from penncloud.imap.connection import Connection, ConnectionLost
+from penncloud.imap.connection import Command, Connection, ConnectionLost, Methods
 from penncloud.imap.context import ImapContext
 from penncloud.imap.fetch import FetchedMessage, Item, parse_items
 from penncloud.imap.keywords import (

@@ -7,10 +7,11 @@ from typing import Any, Final
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
+from twisted.internet.protocol import ServerFactory
 
 from penncloud.imap.context import ImapContext
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
+from penncloud.imap.session import ImapSession
 from penncloud.platform.config import Cluster, Imap, Role
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -29,6 +30,22 @@ from penncloud.store.client.directory import ServerDirectory, ServerRegistration
 
 # Keys of [imap] that need no restart.
 _RELOADED_KEYS: Final = frozenset({"max_connections", "max_connections_per_client"})
+
+
+class ImapServer(ServerFactory):
+    """Creates a session for each connection. `is_encrypted`: connections begin with TLS."""
+
+    noisy = False
+
+    def __init__(
+        self, context: ImapContext, connections: ImapConnections, *, is_encrypted: bool
+    ) -> None:
+        self._context = context
+        self._connections = connections
+        self._is_encrypted = is_encrypted
+
+    def buildProtocol(self, addr: Any) -> ImapSession:
+        return ImapSession(self._context, self._connections, is_encrypted=self._is_encrypted)
 
 
 class ImapNode:

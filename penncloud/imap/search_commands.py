@@ -10,8 +10,7 @@ from typing import Final, TypeVar
 
 from attrs import frozen
 
-from penncloud.imap.command import Command, Methods
-from penncloud.imap.connection import Connection
+from penncloud.imap.connection import Command, Connection, Methods
 from penncloud.imap.context import ImapContext
 from penncloud.imap.search import Found, Searcher, parse_search
 from penncloud.imap.selected import SelectedFolder

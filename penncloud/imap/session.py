@@ -20,8 +20,16 @@ from twisted.python.failure import Failure
 
 from penncloud.imap.acl import AclCommands
 from penncloud.imap.append import AppendCommand
-from penncloud.imap.command import Command, Method, Methods, parse_command
-from penncloud.imap.connection import Connection, ConnectionLost, Literal, TooLong
+from penncloud.imap.connection import (
+    Command,
+    Connection,
+    ConnectionLost,
+    Literal,
+    Method,
+    Methods,
+    TooLong,
+    parse_command,
+)
 from penncloud.imap.context import ImapContext
 from penncloud.imap.folder_commands import FolderCommands
 from penncloud.imap.message_commands import MessageCommands

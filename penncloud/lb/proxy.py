@@ -7,6 +7,8 @@ If a frontend does not respond, the request is sent to another one, if that is s
 receive it, or it changes nothing and has no body. Otherwise the client gets status 502. If a response
 ends early, the client's connection is aborted, so that the client does not mistake the part for the
 whole.
+
+The balancer relays a WebSocket without reading its frames.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from typing import Any, Final
 from attrs import field, frozen
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.interfaces import IDelayedCall, IPushProducer
+from twisted.internet.protocol import Protocol, connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 from zope.interface import implementer
@@ -36,7 +39,6 @@ from penncloud.lb.site import (
     Balancer,
     BodilessRequest,
 )
-from penncloud.lb.websocket import WebSocketRelay
 from penncloud.platform import tracing
 from penncloud.platform.addresses import normal_host
 from penncloud.platform.direct_http import Client
@@ -46,6 +48,7 @@ from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buff
 from penncloud.platform.http_head import Head
 from penncloud.platform.http_server import ClientChannel
 from penncloud.platform.public_address import RELAY_HEADER, SAYS_HTTPS
+from penncloud.platform.timeouts import Timeout
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.store.client.directory import NodeInfo
 
@@ -60,6 +63,9 @@ _SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND", b"RE
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024
 _MAX_DISCARD_S: Final = 5.0
+# Frontends send pings. If none passes for so long, the frontend's machine has failed or the client does not
+# read.
+_WEBSOCKET_SILENCE_S: Final = 300.0
 
 
 class NoResponse(PennCloudError):
@@ -479,3 +485,34 @@ class _ResponseTimeout:
             self._responding.cancel()
         else:
             self._start()
+
+
+class WebSocketRelay(Protocol):
+    """The client's connection after status 101. Each side is read only as fast as the other accepts data."""
+
+    transport: Any
+
+    def __init__(self, clock: Any, frontend_transport: Any) -> None:
+        self._frontend = frontend_transport
+        self._clock = clock
+
+    def connectionMade(self) -> None:
+        self.transport.registerProducer(self._frontend, True)
+        self._frontend.registerProducer(self.transport, True)
+        self._timeout = Timeout(self._clock, self.transport.abortConnection)
+        self._timeout.start(_WEBSOCKET_SILENCE_S)
+
+    def dataReceived(self, data: bytes) -> None:
+        self._frontend.write(data)
+
+    def send_to_client(self, data: bytes) -> None:
+        self._timeout.start(_WEBSOCKET_SILENCE_S)
+        self.transport.write(data)
+
+    def close(self) -> None:
+        """Send what the frontend has written, and close the connection."""
+        self.transport.unregisterProducer()
+        self.transport.loseConnection()
+
+    def connectionLost(self, reason: Failure = connectionDone) -> None:
+        self._timeout.close()

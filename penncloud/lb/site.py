@@ -12,6 +12,7 @@ import html
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
+from io import BytesIO
 from typing import Any, Final
 
 import msgspec
@@ -103,30 +104,14 @@ def url_at(server: NodeInfo, requested: str, target: bytes) -> bytes:
     return f"{server.scheme}://{url_host(host)}:{server.port}".encode("ascii") + target
 
 
-class _DiscardedBody:
-    """Replaces the file in which Twisted would store a request's body."""
-
-    def write(self, data: bytes) -> int:
-        return len(data)
-
-    def read(self, size: int = -1) -> bytes:
-        return b""
-
-    def seek(self, offset: int, whence: int = 0) -> int:
-        return 0
-
-    def tell(self) -> int:
-        return 0
-
-    def close(self) -> None:
-        pass
-
-
 class BodilessRequest(ClientRequest):
     """Request whose body is discarded: after a redirect the frontend gets it."""
 
     def gotLength(self, length: int | None) -> None:
-        self.content = _DiscardedBody()
+        self.content = BytesIO()  # Twisted would open a file for a large body.
+
+    def handleContentChunk(self, data: bytes) -> None:
+        pass
 
 
 class Balancer(Resource):

@@ -1,6 +1,6 @@
 """The mail server. `node` starts it.
 
-- `server`, `reception`, `commands`, `data`, `extensions`: the protocol
+- `server`, `reception`, `commands`, `data`: the protocol
 - `inbound_delivery`, `admission`, `client_trust`, `sender_check`: mail from other servers
 - `submission`: mail from the programs of users
 - `queue_runner`, `relay`, `mx`, `mta_sts`, `client`: sending to other servers, and trying again

@@ -8,7 +8,15 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterator, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import aclosing
 from itertools import islice
 from typing import Any
@@ -26,16 +34,14 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.tls.contexts import ssl_reason
 from penncloud.platform.twisted_internals import SmtpClientState
+from penncloud.services.formats.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.message.transfer_encodings import decode_base64
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.data import DataEncoder
-from penncloud.smtp.extensions import (
-    Extensions,
-    envelope_address,
-    parse_extensions,
-    recipient_limit,
-    size_limit,
-)
+
+# Keywords with their parameters, all in upper case.
+Extensions = Mapping[str, Sequence[str]]
+
 
 MAX_REPLY_LINES = 100
 # Bytes of a command without its CRLF (RFC 5321, 4.5.3.1.4).
@@ -54,6 +60,7 @@ _OPENING_STEPS = ("greeting", "EHLO", "HELO", "STARTTLS", "AUTH")
 # If one of these steps is refused, the mail waits with this status instead of being returned.
 _DELAYS = {"STARTTLS": "4.7.5", "AUTH": "4.7.8", "RSET": "4.5.0"}
 
+_NUMBER = re.compile(r"[0-9]{1,20}")
 _REPLY_LINE = re.compile(rb"[2-5]\d\d(?:[ \t-]|\Z)")
 _STATUS = re.compile(r"([245]\.\d{1,3}\.\d{1,3})(?:\s+|$)")
 
@@ -462,3 +469,40 @@ def _parse_reply(code: int, resp: bytes) -> Reply:
     if match:
         return Reply(code, match[1], text)
     return Reply(code, "4.0.0" if 300 <= code < 400 else f"{code // 100}.0.0", text)
+
+
+def parse_extensions(lines: Sequence[str]) -> Extensions:
+    """Parse the lines of a reply to EHLO. Old servers write `AUTH=LOGIN`, also beside `AUTH PLAIN`."""
+    extensions: dict[str, list[str]] = {}
+    for line in lines[1:]:
+        if words := re.findall(r"[^\s=,]+", line.upper()):
+            extensions.setdefault(words[0], []).extend(words[1:])
+    return extensions
+
+
+def size_limit(extensions: Extensions) -> int | None:
+    """Return the size of the largest message. `SIZE` and `SIZE 0` name no limit (RFC 1870, 4)."""
+    return _limit(extensions.get("SIZE", ()))
+
+
+def recipient_limit(extensions: Extensions) -> int | None:
+    """Return the number of recipients in one transaction (RFC 9422, 4.2)."""
+    words = extensions.get("LIMITS", ())
+    return _limit(words[words.index("RCPTMAX") + 1 :]) if "RCPTMAX" in words else None
+
+
+def _limit(words: Sequence[str]) -> int | None:
+    return int(words[0]) or None if words and _NUMBER.fullmatch(words[0]) else None
+
+
+def envelope_address(address: str, extensions: Extensions) -> str:
+    """Return an address for MAIL or RCPT. Its domain is ASCII, which every server takes. Raises Refusal."""
+    local, at, domain = address.rpartition("@")
+    try:
+        written = f"{local}{at}{ascii_domain(domain)}" if at else address
+    except BadAddress as error:
+        raise Refusal(553, "5.1.2", f"{domain} is not a valid international domain") from error
+    if not written.isascii() and "SMTPUTF8" not in extensions:  # RFC 6531, 3.2
+        text = f"The server does not support non-ASCII addresses (SMTPUTF8) such as {address}"
+        raise Refusal(550, "5.6.7", text)
+    return written

@@ -5,11 +5,12 @@ Two processes of a host can share the SMTP port, see `StandbyPort`. Both send th
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
-from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry, Info
 from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import LoopingCall
@@ -41,7 +42,6 @@ from penncloud.smtp.queue_runner import QueueRunner
 from penncloud.smtp.relay import Relay
 from penncloud.smtp.rspamd import Rspamd
 from penncloud.smtp.server import SmtpServer, SubmissionServer
-from penncloud.smtp.settings_metric import SettingsMetric
 from penncloud.smtp.signer import Signer
 from penncloud.smtp.spam_training import SpamTrainer
 from penncloud.smtp.submission import SubmissionService
@@ -314,3 +314,27 @@ class StandbyPort:
             self._retry.stop()
         if self.listening is not None:
             await maybeDeferred(self.listening.stopListening)
+
+
+class SettingsMetric:
+    """The metric from which other servers learn the settings that the checks of mail need."""
+
+    def __init__(self, registry: CollectorRegistry, config: Smtp) -> None:
+        self._info = Info("penncloud_smtp_settings", "Keys of [smtp].", registry=registry)
+        self.configure(config)
+
+    def configure(self, config: Smtp) -> None:
+        self._info.info(
+            {
+                "hostname": config.hostname,
+                "resolver": config.resolver,
+                "smart_host": config.smart_host,
+                "relay_tls": config.relay_tls,
+                "rspamd": re.sub(r"//.*@|\?.*", _without_secret, config.rspamd),
+            }
+        )
+
+
+def _without_secret(match: re.Match[str]) -> str:
+    """A URL can have a password before its host, or in its query."""
+    return "//" if match[0].startswith("/") else ""

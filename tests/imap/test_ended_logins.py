@@ -6,8 +6,8 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.identity.rows import USER_ROWS

@@ -4,8 +4,8 @@ from prometheus_client import CollectorRegistry
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.services.identity.accounts import ProviderLink
 from tests.harness.slow_client import SlowClient

@@ -15,8 +15,8 @@ from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.platform.listening import listen, port_of
 from penncloud.services.mail.mailbox.additions import NewEntry

@@ -17,8 +17,8 @@ from twisted.python.failure import Failure
 from twisted.web.http_headers import Headers
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
 from penncloud.platform import outside_http
 from penncloud.platform.config import Http, Imap, Smtp
 from penncloud.platform.dns import DnsClient

@@ -11,13 +11,13 @@ from twisted.internet.testing import MemoryReactorClock, StringTransport
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import (
     MAX_WAIT_S,
     MAX_WAITING_PER_CLIENT,
     TIME_TO_LOG_IN_S,
     ImapConnections,
 )
-from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Cluster, Imap
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud

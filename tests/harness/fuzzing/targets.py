@@ -13,7 +13,7 @@ from attrs import frozen
 
 from penncloud.deploy.admission import Token, parse_token
 from penncloud.imap import append, binary, fetch, listing, search, sorting, structure, threads
-from penncloud.imap.command import parse_command
+from penncloud.imap.connection import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.platform.errors import ConfigurationError

@@ -11,7 +11,7 @@ from penncloud.platform.metrics import metrics_site, process_registry
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.findings import Finding
 from penncloud.services.health import checks, mail_findings
-from penncloud.smtp.settings_metric import SettingsMetric
+from penncloud.smtp.node import SettingsMetric
 from penncloud.store.client.directory import NodeInfo
 from penncloud.web.admin import _overview
 from tests.harness.extra_feature import add_feature

@@ -7,8 +7,8 @@ from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.platform.process import real_environment
 from penncloud.store.client.postgres_table import PostgresTable
