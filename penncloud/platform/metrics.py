@@ -28,6 +28,7 @@ from twisted.web.server import Request, Site
 
 from penncloud.platform.cache import usage_by_name
 from penncloud.platform.libraries import outdated_libraries
+from penncloud.platform.old_keys import old_metrics
 from penncloud.platform.releases import own_release
 
 # The buckets of `penncloud_http_wait_seconds`. The stored history of the graphs has them, too.
@@ -106,13 +107,6 @@ def families_of(registry: CollectorRegistry) -> list[Family]:
     ]
 
 
-# Metrics that are also exported under their names in earlier releases.
-_OLD_NAMES = {
-    "penncloud_storage_uninitialized_replicas": "penncloud_storage_blank_replicas",
-    "penncloud_storage_splits": "penncloud_storage_cuts",
-}
-
-
 @frozen
 class _MergedRegistry:
     """Implements the part of CollectorRegistry that `generate_latest` uses."""
@@ -132,13 +126,7 @@ class _MergedRegistry:
                 for sample in family.samples:
                     labels = {**sample.labels, "worker": worker}
                     merged[family.name].add_sample(sample.name, labels, float(sample.value))
-        for name in merged.keys() & _OLD_NAMES.keys():
-            metric, old_name = merged[name], _OLD_NAMES[name]
-            merged[old_name] = Metric(old_name, f"Old name of {name}", metric.type)
-            merged[old_name].samples = [
-                each._replace(name=each.name.replace(name, old_name)) for each in metric.samples
-            ]
-        return merged.values()
+        return [*merged.values(), *old_metrics(merged)]
 
 
 def exposition(registry: CollectorRegistry, workers: Mapping[str, Sequence[Family]]) -> bytes:
