@@ -1,4 +1,4 @@
-"""Comments, after docs/using/document-comments.md."""
+"""Comments, after docs/using/documents.md."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Files, after docs/using/files.md and team-folders.md."""
+"""Files, after docs/using/files.md, sharing.md and team-folders.md."""
 
 import json
 from functools import partial
