@@ -1,8 +1,7 @@
 """Reads and changes a zone by the rules of each provider's API. This blocks, and runs in `lexicon_child`.
 
 dns-lexicon logs in, finds the zone and sends the requests. Its own methods for records are made for the texts
-of ACME: they keep old TTLs, miss pages, drop fields and hide errors. Its providers are used directly, because
-its client downloads a list of suffixes even if it is told the zone.
+of ACME: they keep old TTLs, miss pages, drop fields and hide errors.
 """
 
 from __future__ import annotations
@@ -13,13 +12,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
-from importlib import import_module
 from ipaddress import ip_address
 from itertools import count
 from typing import Any, ClassVar, Final
 
 import msgspec
 
+from penncloud.deploy.dns.lexicon_internals import Api
 from penncloud.deploy.dns.zones import (
     ALIAS,
     DELEGATION,
@@ -88,10 +87,7 @@ class Zone(ABC):
 
     def __init__(self, options: dict[str, str], name: str) -> None:
         self.name = name
-        settings = {"provider_name": self.module, "domain": name, self.module: options}
-        config = import_module("lexicon.config").ConfigResolver().with_dict(settings)
-        self._api = import_module(f"lexicon._private.providers.{self.module}").Provider(config)
-        self._api.authenticate()
+        self._api = Api(self.module, options, name)
         self._items: list[_Item] = []
         self._changed_names: set[str] = set()
 
@@ -196,11 +192,11 @@ class _Cloudflare(_RecordZone):
 
     @property
     def _url(self) -> str:
-        return f"/zones/{self._api.domain_id}/dns_records"
+        return f"/zones/{self._api.zone_id}/dns_records"
 
     def _list(self) -> Iterator[_Item]:
         for page in count(1):
-            found = self._api._get(self._url, {"page": page, "per_page": _PER_PAGE})
+            found = self._api.get(self._url, {"page": page, "per_page": _PER_PAGE})
             for each in found["result"]:
                 ttl_s = _AUTOMATIC_TTL_S if each["ttl"] == 1 else each["ttl"]
                 # No resolver sees the value of a proxied record, and its TTL cannot be changed.
@@ -227,13 +223,13 @@ class _Cloudflare(_RecordZone):
         # Otherwise the name would lose its proxy once each machine has been out of DNS.
         if any(each.source.get("proxied") for each in change.kept):
             body |= {"proxied": True, "ttl": 1}
-        self._api._post(self._url, body)
+        self._api.post(self._url, body)
 
     def _delete(self, item: _Item) -> None:
-        self._api._delete(f"{self._url}/{item.source['id']}")
+        self._api.delete(f"{self._url}/{item.source['id']}")
 
     def _set_ttl(self, item: _Item, ttl_s: int) -> None:
-        self._api._patch(f"{self._url}/{item.source['id']}", {"ttl": ttl_s})
+        self._api.patch(f"{self._url}/{item.source['id']}", {"ttl": ttl_s})
 
 
 class _Hetzner(Zone):
@@ -242,19 +238,15 @@ class _Hetzner(Zone):
     module = "hetzner"
     has_relative_targets = True
 
-    def __init__(self, options: dict[str, str], name: str) -> None:
-        super().__init__(options, name)
-        self._api = self._api._hetzner_impl
-
     @cached_property
     def _default_ttl_s(self) -> int:
-        return int(self._api._fetch_zone(self.name)["ttl"])
+        return int(self._api.hetzner_zone(self.name)["ttl"])
 
     def _list(self) -> Iterator[_Item]:
         page = 1
         while page:
             query = {"page": page, "per_page": _PER_PAGE}
-            found = self._api._get(f"/{self._api.domain_id}/rrsets", query)
+            found = self._api.get(f"/{self._api.zone_id}/rrsets", query)
             for each in found["rrsets"]:
                 name, ttl_s = self._absolute(each["name"]), each.get("ttl") or self._default_ttl_s
                 for record in each["records"]:
@@ -278,12 +270,12 @@ class _Hetzner(Zone):
                 self._act(change, "change_ttl", ttl=change.ttl_s)
 
     def _act(self, change: _SetChange, verb: str, **body: object) -> None:
-        url = f"/{self._api.domain_id}/rrsets/{self._relative(change.name)}/{change.type}"
-        action = self._api._post(f"{url}/actions/{verb}", body)["action"]
+        url = f"/{self._api.zone_id}/rrsets/{self._relative(change.name)}/{change.type}"
+        action = self._api.post(f"{url}/actions/{verb}", body)["action"]
         pause_s = 0.0
         while action["status"] == "running":
             time.sleep(pause_s)  # noqa: TID251 - this process has no reactor
-            action, pause_s = self._api._get_action(action["id"]), _ACTION_POLL_S
+            action, pause_s = self._api.hetzner_action(action["id"]), _ACTION_POLL_S
         if action["status"] != "success":
             raise ChangeRefused(action["error"]["message"])
 
@@ -295,27 +287,23 @@ class _OldHetzner(_RecordZone):
     has_relative_targets = True
     TOKEN_CHARS: Final = 32
 
-    def __init__(self, options: dict[str, str], name: str) -> None:
-        super().__init__(options, name)
-        self._api = self._api._hetzner_impl
-
     def _list(self) -> Iterator[_Item]:
-        zone = self._api._get_zone_by_domain(self.name)
-        for each in self._api._get("/records", {"zone_id": zone["id"]})["records"]:
+        zone = self._api.old_hetzner_zone(self.name)
+        for each in self._api.get("/records", {"zone_id": zone["id"]})["records"]:
             name, ttl_s = self._absolute(each["name"]), each.get("ttl") or zone["ttl"]
             yield self._item(name, each["type"], each["value"], ttl_s, each)
 
     def _create(self, record: DnsRecord, change: _SetChange) -> None:
-        self._api._post("/records", self._body(record, change.ttl_s))
+        self._api.post("/records", self._body(record, change.ttl_s))
 
     def _delete(self, item: _Item) -> None:
-        self._api._delete(f"/records/{item.source['id']}")
+        self._api.delete(f"/records/{item.source['id']}")
 
     def _set_ttl(self, item: _Item, ttl_s: int) -> None:
-        self._api._put(f"/records/{item.source['id']}", self._body(item.record, ttl_s))
+        self._api.put(f"/records/{item.source['id']}", self._body(item.record, ttl_s))
 
     def _body(self, record: DnsRecord, ttl_s: int) -> _Json:
-        place = {"zone_id": self._api.domain_id, "name": self._relative(record.name)}
+        place = {"zone_id": self._api.zone_id, "name": self._relative(record.name)}
         return {**place, "type": record.type, "value": record.zone_value, "ttl": ttl_s}
 
 
@@ -323,7 +311,7 @@ class _Google(Zone):
     module = "googleclouddns"
 
     def _list(self) -> Iterator[_Item]:
-        for each in self._api._get_rrsets([]):
+        for each in self._api.google_sets():
             for value in each.get("rrdatas") or ["(routing policy)"]:
                 yield self._item(each["name"], each["type"], value, each.get("ttl", 0), each)
 
@@ -336,7 +324,7 @@ class _Google(Zone):
         ]
         _check_plain([item for each in sets for item in each.kept], "routingPolicy")
         body = {"additions": additions, "deletions": [x.old[0].source for x in sets if x.old]}
-        self._api._post(f"/managedZones/{self._api.domain_id}/changes", body)
+        self._api.post(f"/managedZones/{self._api.zone_id}/changes", body)
 
 
 class _Gandi(Zone):
@@ -346,7 +334,7 @@ class _Gandi(Zone):
     def _list(self) -> Iterator[_Item]:
         for page in count(1):
             query = {"page": page, "per_page": _GANDI_PER_PAGE}
-            found = self._api._get(f"/domains/{self.name}/records", query)
+            found = self._api.get(f"/domains/{self.name}/records", query)
             for each in found:
                 name = self._absolute(each["rrset_name"])
                 for value in each["rrset_values"]:
@@ -359,17 +347,18 @@ class _Gandi(Zone):
             url = f"/domains/{self.name}/records/{self._relative(each.name)}/{each.type}"
             if each.values:
                 body = {"rrset_values": each.values, "rrset_ttl": each.ttl_s}
-                self._api._request("PUT" if each.old else "POST", url, body)
+                send = self._api.put if each.old else self._api.post
+                send(url, body)
             else:
-                self._api._delete(url)
+                self._api.delete(url)
 
 
 class _Route53(Zone):
     module = "route53"
 
     def _list(self) -> Iterator[_Item]:
-        pages = self._api.r53_client.get_paginator("list_resource_record_sets")
-        for each in pages.paginate(HostedZoneId=self._api.domain_id).search("ResourceRecordSets"):
+        pages = self._api.route53_client.get_paginator("list_resource_record_sets")
+        for each in pages.paginate(HostedZoneId=self._api.zone_id).search("ResourceRecordSets"):
             values = [record["Value"] for record in each.get("ResourceRecords", ())]
             for value in [each["AliasTarget"]["DNSName"]] if "AliasTarget" in each else values:
                 yield self._item(each["Name"], each["Type"], value, each.get("TTL", 0), each)
@@ -385,8 +374,8 @@ class _Route53(Zone):
                 new = {"Name": f"{each.name}.", "Type": each.type, "TTL": each.ttl_s}
                 new["ResourceRecords"] = records
                 changes.append({"Action": "UPSERT", "ResourceRecordSet": new})
-        self._api.r53_client.change_resource_record_sets(
-            HostedZoneId=self._api.domain_id, ChangeBatch={"Changes": changes}
+        self._api.route53_client.change_resource_record_sets(
+            HostedZoneId=self._api.zone_id, ChangeBatch={"Changes": changes}
         )
 
 
@@ -402,11 +391,11 @@ class _PowerDns(Zone):
 
     def read(self) -> None:
         if self._changed_names:
-            self._api._zone_data = None  # The library caches the zone.
+            self._api.forget_powerdns_sets()
         super().read()
 
     def _records(self, *, disabled: bool) -> list[_Json]:
-        sets = self._api.zone_data()["rrsets"]
+        sets = self._api.powerdns_sets()
         return [each | x for each in sets for x in each["records"] if x["disabled"] == disabled]
 
     def _list(self) -> Iterator[_Item]:
@@ -414,8 +403,8 @@ class _PowerDns(Zone):
             yield self._item(each["name"], each["type"], each["content"], each["ttl"], each)
 
     def _write(self, sets: Sequence[_SetChange]) -> None:
-        self._api._patch(f"/zones/{self.name}.", {"rrsets": [self._new_set(x) for x in sets]})
-        self._api.notify_slaves()
+        self._api.patch(f"/zones/{self.name}.", {"rrsets": [self._new_set(x) for x in sets]})
+        self._api.notify_powerdns_secondaries()
 
     def _new_set(self, change: _SetChange) -> _Json:
         name, kind = f"{change.name}.", change.type
