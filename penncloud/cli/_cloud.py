@@ -6,38 +6,35 @@ import argparse
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 
-from penncloud.cli._cluster import get_cluster, get_records_key, with_table
+from penncloud.cli._cluster import get_cluster, get_directory, with_table
 from penncloud.cli._command import DONE, actor
-from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.outside_http import Outside
 from penncloud.services.cloud import Cloud
+from penncloud.store.client.connect import started
 from penncloud.store.table import Table
 
 
 def with_cloud(
     arguments: argparse.Namespace,
-    command: Callable[[Cloud], Awaitable[int]],
+    command: Callable[[Cloud], Awaitable[int | None]],
     *,
     needs_directory: bool = False,
     checks_version: bool = True,
     outside: Callable[[argparse.Namespace, Environment], Outside | None] = lambda *_: None,
 ) -> int:
-    """Run a command with the services of the selected cluster. Return its exit code. Raises DataTooNew."""
+    """Run a command with the services of the selected cluster. Raises DataTooNew.
+
+    Returns its exit code, or DONE if it has none.
+    """
     cluster = get_cluster(arguments)
 
     async def run(table: Table, environment: Environment) -> int:
         async with AsyncExitStack() as stack:
             directory = None
             if needs_directory:
-                directory = connector_of(arguments).connect_directory(
-                    environment,
-                    cluster,
-                    deadline_s=arguments.timeout,
-                    key=get_records_key(arguments),
-                )
-                directory.start()
-                stack.push_async_callback(directory.stop)
+                directory = get_directory(arguments, environment, cluster)
+                await stack.enter_async_context(started(directory))
             cloud = Cloud(
                 table,
                 environment,
@@ -48,7 +45,7 @@ def with_cloud(
             stack.push_async_callback(cloud.stop)
             if checks_version:
                 await cloud.migrations.check()
-            return await command(cloud)
+            return await command(cloud) or DONE
 
     return with_table(arguments, run)
 
@@ -61,10 +58,9 @@ def change_cloud(
 ) -> int:
     """Run a use case, which gets the cloud and the `actor`. Print its result if that is a text."""
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         result = await change(cloud, actor())
         if isinstance(result, str):
             print(result)
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=needs_directory)

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Final, cast
 
 import msgspec
-from twisted.internet.defer import maybeDeferred
 from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
@@ -21,6 +20,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.services.identity.user_names import user_name, user_names
+from penncloud.store.client.connect import started
 from penncloud.store.client.database_records import RecordsKey
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable
@@ -142,6 +142,15 @@ def get_agents(arguments: argparse.Namespace) -> list[str]:
     return connector_of(arguments).local_agents(Layout.at(arguments.data))
 
 
+def get_directory(
+    arguments: argparse.Namespace, environment: Environment, cluster: Cluster
+) -> CloudClient:
+    """Return the directory of servers, which the caller starts and stops."""
+    return connector_of(arguments).connect_directory(
+        environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
+    )
+
+
 def with_coordinators(arguments: argparse.Namespace, command: CoordinatorCommand) -> int:
     """Run a command with a connection to the coordinators. Return its exit code."""
 
@@ -165,14 +174,8 @@ def with_directory(arguments: argparse.Namespace, command: DirectoryCommand) -> 
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:
-        directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
-        )
-        directory.start()
-        try:
+        async with started(get_directory(arguments, environment, cluster)) as directory:
             return await command(directory, environment)
-        finally:
-            await directory.stop()
 
     return connector_of(arguments).run(run, get_credentials(arguments))
 
@@ -182,12 +185,8 @@ def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:
-        table = connector_of(arguments).connect_table(environment, cluster)
-        table.start()
-        try:
+        async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             return await command(table, environment)
-        finally:
-            await maybeDeferred(table.stop)
 
     return connector_of(arguments).run(run, get_credentials(arguments))
 

@@ -82,6 +82,17 @@ def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str
     return "\n".join(lines)
 
 
+def print_list(
+    arguments: argparse.Namespace,
+    header: Sequence[str],
+    rows: Sequence[Sequence[object]],
+    /,
+    **document: object,
+) -> None:
+    """Print a table, or `document` with `--json`."""
+    print(format_json(**document) if arguments.json else format_table(header, rows))
+
+
 def print_line(line: str) -> None:
     # The cluster keeps running if the reader of a pipe exits.
     with contextlib.suppress(BrokenPipeError):

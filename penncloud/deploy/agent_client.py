@@ -18,6 +18,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, CallTimedOut, Disconnected, RpcError
+from penncloud.store.client.connect import started
 from penncloud.store.client.directory import NoSuchNode, ServerDirectory
 from penncloud.store.table import Unavailable
 
@@ -191,10 +192,6 @@ class AgentControl:
 
     async def _call(self, agent: str, call: Action | AddServer | ListServers) -> Servers:
         host, port = parse_address(agent)
-        client = RpcClient(self._environment, host, port, roles=("agent",))
-        client.start()
-        try:
+        async with started(RpcClient(self._environment, host, port, roles=("agent",))) as client:
             connection = await client.when_connected(CONNECT_TIMEOUT_S)
             return await connection.call(call, Servers, CALL_TIMEOUT_S)
-        finally:
-            await client.stop()

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from attrs import evolve, frozen
-from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
@@ -32,7 +32,7 @@ from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.common import Common
-from penncloud.store.client.connect import connect_directory, connect_table
+from penncloud.store.client.connect import connect_directory, connect_table, started
 from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
 from penncloud.store.coordinator.state import ClusterRecord
@@ -96,11 +96,8 @@ class BackupHost:
             agents = [node for node in (await coordinators.view()).nodes if node.role == "agent"]
             return all(each.data_version >= AGENT_DATA_VERSION for each in agents)
 
-        coordinators.start()
-        try:
+        async with started(coordinators):
             yield Confirmations(plans, coordinators, can_hide)
-        finally:
-            await coordinators.stop()
 
     @asynccontextmanager
     async def _database_records(self, environment: Environment) -> AsyncIterator[ClusterRecords]:
@@ -110,12 +107,8 @@ class BackupHost:
         if key is None:
             yield files
             return
-        shared = connect_directory(environment, self.cluster, key=key)
-        shared.start()
-        try:
+        async with started(connect_directory(environment, self.cluster, key=key)) as shared:
             yield _MirroredRecords(shared, files, b"null" if is_grown(Path(tls)) else b"")
-        finally:
-            await shared.stop()
 
     async def _have_all_machines(
         self, environment: Environment, plans: BackupPlans, confirmed: StoredPlan
@@ -128,12 +121,8 @@ class BackupHost:
         sections = read_file(self.config)
         own = filter(None, (sections.get(role, {}).get("id") for role in ROLES))
         holders = await plans.add_holders(confirmed, own)
-        directory = connect_directory(environment, self.cluster)
-        directory.start()
-        try:
+        async with started(connect_directory(environment, self.cluster)) as directory:
             needed = {node.id for node in (await directory.view()).nodes if node.agent}
-        finally:
-            await directory.stop()
         return bool(needed) and needed.issubset(holders)
 
     @property
@@ -245,11 +234,7 @@ class PlanProtection:
 
     async def _protect(self) -> None:
         environment, cluster = self._environment, self._host.cluster
-        table = connect_table(environment, cluster)
-        table.start()
-        try:
+        async with started(connect_table(environment, cluster)) as table:
             plans = BackupPlans(Common(table, environment, cluster))
             async with self._host.confirmations(environment, plans) as confirmations:
                 await confirmations.protect()
-        finally:
-            await maybeDeferred(table.stop)

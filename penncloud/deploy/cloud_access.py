@@ -20,7 +20,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.platform.tls.authority import is_grown
-from penncloud.store.client.connect import connect_directory
+from penncloud.store.client.connect import connect_directory, started
 from penncloud.store.client.database_records import KEY_BYTES, RecordsKey
 from penncloud.store.client.directory import DEADLINE_S, ClusterView, CoordinatorClient
 from penncloud.store.client.table_directory import TableDirectory
@@ -65,11 +65,8 @@ async def open_cloud(
 ) -> AsyncIterator[CloudClient]:
     """Connect to the cloud of a data directory. Raises ConfigurationError."""
     cloud = connect_cloud(environment, layout, read_cluster(layout), deadline_s)
-    cloud.start()
-    try:
+    async with started(cloud):
         yield cloud
-    finally:
-        await cloud.stop()
 
 
 def read_records_key(tls: Path) -> RecordsKey | None:

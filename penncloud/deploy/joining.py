@@ -57,7 +57,7 @@ from penncloud.platform.listening import listen
 from penncloud.platform.plain_files import replace_file
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, can_connect
-from penncloud.store.client.connect import check_store, connect_directory
+from penncloud.store.client.connect import check_store, connect_directory, started
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator.machines import by_machine
 
@@ -202,12 +202,8 @@ class Joining:
             ) from error
         if not cluster.store.url:
             return
-        directory = connect_directory(self._environment, cluster)
-        directory.start()
-        try:
+        async with started(connect_directory(self._environment, cluster)) as directory:
             found = {(node.id, node.incarnation) for node in (await directory.view()).nodes}
-        finally:
-            await directory.stop()
         if found.isdisjoint((node.id, node.incarnation) for node in checked.nodes):
             raise AdmissionFailed(
                 "the cloud's store.url leads to another database on this machine: start the cloud with"

@@ -12,7 +12,7 @@ import msgspec
 import treq
 from attrs import evolve
 from treq.client import HTTPClient
-from twisted.internet.defer import CancelledError, Deferred, gatherResults, maybeDeferred
+from twisted.internet.defer import CancelledError, Deferred, gatherResults
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.endpoints import wrapClientTLS
 from twisted.internet.error import ConnectError
@@ -41,7 +41,6 @@ from penncloud.deploy.configuration import (
     read_cluster,
     read_topology,
     remove_admin_password,
-    remove_obsolete_keys,
     restore_configuration,
     write_configuration,
 )
@@ -50,6 +49,7 @@ from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKe
 from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.legacy import remove_obsolete_keys
 from penncloud.deploy.processes import end_orphans
 from penncloud.deploy.topology import (
     NEW_CLUSTER,
@@ -80,7 +80,7 @@ from penncloud.rpc.endpoints import address_text, client_endpoint
 from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.services.common import Common
 from penncloud.services.identity.user_names import user_name
-from penncloud.store.client.connect import check_store, connect_table
+from penncloud.store.client.connect import check_store, connect_table, started
 from penncloud.store.table import Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
@@ -263,11 +263,8 @@ class LocalCluster:
         cluster = read_cluster(self._layout)
         credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
         table = connect_table(evolve(self._environment, credentials=credentials), cluster)
-        table.start()
-        try:
+        async with started(table):
             yield table
-        finally:
-            await maybeDeferred(table.stop)
 
     async def wait_until_ready(self, timeout_s: float, stop: Deferred[None]) -> str:
         """Wait until every server listens and the login page loads. Return the URL for browsers.

@@ -13,11 +13,11 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.configuration import (
     current_value,
     parse_setting,
-    remove_obsolete_keys,
     to_toml,
     write_configuration,
 )
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.legacy import remove_obsolete_keys
 from penncloud.deploy.topology import Options, plan_topology
 from penncloud.platform.config import current_sections, read_file, read_sections
 from penncloud.platform.errors import ConfigurationError

@@ -9,8 +9,6 @@ from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
 
-from twisted.internet.defer import maybeDeferred
-
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, format_json, format_table
 from penncloud.cli._connector import connector_of
@@ -33,6 +31,7 @@ from penncloud.services.backups.storage.repository import NoSuchBackup, Reposito
 from penncloud.services.backups.storage.targets import open_target
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.formats.times import utc_time
+from penncloud.store.client.connect import started
 from penncloud.store.table import StorageFailed, Unavailable
 
 
@@ -83,9 +82,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
     cluster, credentials = get_cluster(arguments), get_credentials(arguments)
 
     async def run(environment: Environment) -> int:
-        table = connector_of(arguments).connect_table(environment, cluster)
-        table.start()
-        try:
+        async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             source = Source(arguments, environment, table, progress)
             setup = source.read_setup() if repository.key else None
             plan = await source.plan_for(repository)
@@ -99,8 +96,6 @@ def _back_up(arguments: argparse.Namespace) -> int:
             except (Unavailable, StorageFailed) as error:
                 # The backup is complete, and a cloud whose disks are full needs one all the more.
                 print(f"penncloud: the cloud has not noted this backup: {error}", file=sys.stderr)
-        finally:
-            await maybeDeferred(table.stop)
         return DONE
 
     with closing(open_target(arguments.target)) as files, Progress() as progress:

@@ -11,18 +11,10 @@ from functools import partial
 from typing import Any, Final
 
 import msgspec
-from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-)
+from penncloud.cli._command import DONE, actor, add_command, add_group, add_json_option, format_json
 from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.backups._source import Source, open_confirmations
@@ -47,6 +39,7 @@ from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.backups.storage.targets import open_target
 from penncloud.services.cloud import DECLARATIONS, Cloud
+from penncloud.store.client.connect import started
 
 _DEFAULTS: Final = Plan(target="")
 _NUMBERS: Final = {
@@ -113,7 +106,7 @@ def _set(arguments: argparse.Namespace) -> int:
     changes = {name: value for name in fields if (value := getattr(arguments, name)) is not None}
     key = None if path is None or is_new_key_file(path) else read_key(path)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         stored, _ = await cloud.backup_plans.read()
         old = stored.plan if stored else _DEFAULTS
         if old.target != target or old.machine not in await cloud.backup_plans.machines():
@@ -145,7 +138,6 @@ def _set(arguments: argparse.Namespace) -> int:
                 "The backups lack the configuration's passwords and private keys until the plan is"
                 f" confirmed: {HOW_TO_CONFIRM}"
             )
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=True)
 
@@ -169,13 +161,12 @@ def _credentials() -> tuple[str, str] | None:
 
 
 def _show(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         status = await cloud.backup_plans.status()
         if arguments.json:
             print(format_json(**msgspec.structs.asdict(status)))
         else:
             _print_status(status)
-        return DONE
 
     return with_cloud(arguments, run)
 
@@ -275,13 +266,9 @@ def _run(arguments: argparse.Namespace) -> int:
         # The reactor would wait for the end of a check, which can take hours. A run may die at any point.
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_DFL)
-        table = connector_of(arguments).connect_table(environment, cluster)
-        table.start()
-        try:
+        async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             with Progress() as progress:
                 await follow(Source(arguments, environment, table, progress), environment, progress)
-        finally:
-            await maybeDeferred(table.stop)
         return DONE
 
     return connector_of(arguments).run(run, get_credentials(arguments))

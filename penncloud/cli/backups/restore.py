@@ -17,7 +17,7 @@ from penncloud.cli._cluster import (
     get_agents,
     get_cluster,
     get_credentials,
-    get_records_key,
+    get_directory,
 )
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
@@ -185,9 +185,7 @@ def _restore(
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:
-        directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
-        )
+        directory = get_directory(arguments, environment, cluster)
         directory.start()
         control = connector_of(arguments).connect_agents(
             environment, cluster, directory, get_agents(arguments)

@@ -8,14 +8,7 @@ from typing import Any, get_args
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_json_option, format_json, format_table
 from penncloud.services.calendars.administration import CalendarAdministration
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, ShareRight
@@ -76,9 +69,8 @@ def with_owner(
 ) -> int:
     owner = get_user_name(arguments, arguments.name)
 
-    async def command(cloud: Cloud) -> int:
+    async def command(cloud: Cloud) -> None:
         await run(cloud.feature(CalendarsFeature).admin, owner)
-        return DONE
 
     return with_cloud(arguments, command)
 

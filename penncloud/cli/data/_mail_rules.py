@@ -10,14 +10,7 @@ import msgspec
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_json_option,
-    format_json,
-    read_input,
-)
+from penncloud.cli._command import actor, add_command, add_json_option, format_json, read_input
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
@@ -80,7 +73,7 @@ def _run_forward(arguments: argparse.Namespace) -> int:
     if arguments.addresses and arguments.coordinators:
         raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await get_account(cloud.table, user)
         rules = cloud.mail.rules
         if arguments.addresses or arguments.off:
@@ -99,7 +92,6 @@ def _run_forward(arguments: argparse.Namespace) -> int:
             print(f"mail for {user} is forwarded to {', '.join(found.addresses)}, {copy} a copy")
         else:
             print(f"mail for {user} is not forwarded")
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=bool(arguments.addresses))
 
@@ -108,14 +100,13 @@ def _run_filters(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.user)
     given = _read_filters(arguments.set) if arguments.set else None
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await cloud.mail.shared.check_owner(user)
         if given is not None:
             await cloud.mail.rules.set_filters(
                 actor(), cloud.mail.mailbox(user), given.filters, SYSTEM
             )
         print(format_json(filters=await cloud.mail.rules.filters(cloud.mail.mailbox(user))))
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=given is not None)
 
@@ -123,7 +114,7 @@ def _run_filters(arguments: argparse.Namespace) -> int:
 def _run_spam_filter(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.user)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await cloud.mail.shared.check_owner(user)
         junk_filter = cloud.mail.junk_filter(cloud.mail.mailbox(user))
         if arguments.on or arguments.off:
@@ -138,7 +129,6 @@ def _run_spam_filter(arguments: argparse.Namespace) -> int:
                 f"the spam filter of {user} is {'on' if status.enabled else 'off'},"
                 f" and has learned from {status.junk} junk and {status.good} good messages"
             )
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=arguments.off)
 

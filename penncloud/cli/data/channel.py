@@ -9,13 +9,12 @@ from typing import Any
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_names
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
     add_json_option,
     format_json,
-    format_table,
+    print_list,
 )
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.concurrency import gather
@@ -79,7 +78,7 @@ def add_to(commands: Any) -> None:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         channels: list[ChatChannel] = []
         last = "0"
         while last:
@@ -87,8 +86,7 @@ def _list(arguments: argparse.Namespace) -> int:
             channels += await gather(map(cloud.chat.overview.describe, found))
         header = ("CHANNEL", "KIND", "MEMBERS", "MESSAGES", "TOPIC")
         rows = [(x.name, _kind(x), _member_count(x), x.message_count, x.topic) for x in channels]
-        print(format_json(channels=channels) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, channels=channels)
 
     return with_cloud(arguments, show)
 
@@ -103,17 +101,16 @@ def _member_count(channel: ChatChannel) -> str:
 
 
 def _show(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         access = await cloud.chat.admin.open(arguments.channel)
         channel = await cloud.chat.overview.describe(access)
         members = [name async for name in cloud.chat.channels.members(access.channel)]
         if arguments.json:
             print(format_json(channel=channel, members=members))
-            return DONE
+            return
         print(f"id: {channel.id}\nkind: {_kind(channel)}\ntopic: {channel.topic or '-'}")
         print(f"members: {' '.join(members) or '-'}\nmanagers: {' '.join(channel.managers) or '-'}")
         print(f"messages: {channel.message_count}")
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -164,7 +161,7 @@ def _remove(arguments: argparse.Namespace) -> int:
 
 
 def _delete(arguments: argparse.Namespace) -> int:
-    async def delete(cloud: Cloud) -> int:
+    async def delete(cloud: Cloud) -> None:
         channel = (await cloud.chat.admin.open(arguments.channel)).channel
         if not arguments.yes:
             raise ConfigurationError(
@@ -173,7 +170,6 @@ def _delete(arguments: argparse.Namespace) -> int:
         await cloud.chat.admin.delete(actor(), channel.id)
         await cloud.chat.deletion.delete_data(channel.id)
         print(f"Deleted #{channel.name}.")
-        return DONE
 
     return with_cloud(arguments, delete)
 

@@ -8,20 +8,9 @@ from typing import Any, Final
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.public_forms import (
-    Activity,
-    Deleted,
-)
+from penncloud.services.files.public_forms import Activity, Deleted
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.groups import find_group
 
@@ -68,12 +57,11 @@ def add_to(commands: Any) -> None:
 def _reindex(arguments: argparse.Namespace) -> int:
     owner = get_user_name(arguments, arguments.owner)
 
-    async def rebuild(cloud: Cloud) -> int:
+    async def rebuild(cloud: Cloud) -> None:
         if await find_group(cloud.table, owner) is None:
             await get_account(cloud.table, owner)
         await cloud.files.words(owner).rebuild()
         print(f"The files of {owner} are being indexed again.")
-        return DONE
 
     return with_cloud(arguments, rebuild)
 
@@ -81,11 +69,10 @@ def _reindex(arguments: argparse.Namespace) -> int:
 def _activity(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         found = await cloud.file_admin.activity(actor(), user, arguments.path)
         header, rows = ("TIME (UTC)", "USER", "ACTION", "PATH"), list(map(_activity_row, found))
-        print(format_json(activity=found) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, activity=found)
 
     return with_cloud(arguments, show)
 
@@ -99,7 +86,7 @@ def _trash(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud, user: str, group: str) -> None:
         found = await cloud.file_admin.trash(actor(), user, group)
         header, rows = ("ID", "DELETED (UTC)", "BY", "PATH"), list(map(_trash_row, found))
-        print(format_json(trash=found) if arguments.json else format_table(header, rows))
+        print_list(arguments, header, rows, trash=found)
 
     return _with_team(arguments, show)
 
@@ -129,9 +116,4 @@ def _with_team(
 ) -> int:
     """Run a command with the user and the group of the arguments."""
     user, group = (get_user_name(arguments, each) for each in (arguments.name, arguments.group))
-
-    async def run(cloud: Cloud) -> int:
-        await command(cloud, user, group)
-        return DONE
-
-    return with_cloud(arguments, run)
+    return with_cloud(arguments, lambda cloud: command(cloud, user, group))

@@ -8,7 +8,6 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
@@ -42,7 +41,7 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     owner = get_user_name(arguments, arguments.owner)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         links: list[LinkInfo] = []
         while page := await cloud.link_admin.following(
             links[-1].position if links else "", _PAGE_LINKS, owner
@@ -53,7 +52,6 @@ def _list(arguments: argparse.Namespace) -> int:
         else:
             header = ("LINK", "OWNER", "MADE BY", "STATE", "ACCESS", "LAST DAY", "PATH")
             print(format_table(header, list(map(_row, links))))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -68,9 +66,8 @@ def _row(link: LinkInfo) -> tuple[str, ...]:
 
 
 def _revoke(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         link = await cloud.link_admin.revoke(actor(), arguments.link)
         print(f"Revoked the link of {link.owner} to {link.target}.")
-        return DONE
 
     return with_cloud(arguments, run)

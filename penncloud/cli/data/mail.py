@@ -10,11 +10,7 @@ from typing import Any, Final
 from attrs import astuple, frozen
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import (
-    add_cluster_options,
-    get_cluster,
-    get_user_name,
-)
+from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_name
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -144,10 +140,9 @@ def _add_domain_options(command: argparse.ArgumentParser) -> None:
 
 
 def _run_queue(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         items = await queued(cloud.mail.queue)
         print(as_json(items) if arguments.json else as_text(items))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -199,13 +194,12 @@ def _applies(change: str, item: Item) -> bool:
 def _run_reindex(arguments: argparse.Namespace) -> int:
     arguments.user = get_user_name(arguments, arguments.user)
 
-    async def rebuild(cloud: Cloud) -> int:
+    async def rebuild(cloud: Cloud) -> None:
         await cloud.mail.shared.check_owner(arguments.user)
         mailbox = cloud.mail.mailbox(arguments.user)
         await cloud.mail.conversations(mailbox).discard()
         count = await cloud.mail.index(mailbox).rebuild()
         print(f"{count:,} {'message' if count == 1 else 'messages'} indexed")
-        return DONE
 
     return with_cloud(arguments, rebuild)
 
@@ -213,13 +207,12 @@ def _run_reindex(arguments: argparse.Namespace) -> int:
 def _run_view(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.user)
 
-    async def view(cloud: Cloud) -> int:
+    async def view(cloud: Cloud) -> None:
         await get_account(cloud.table, user)
         mailbox = cloud.mail.mailbox(user)
         if arguments.conversations is not None:
             await mailbox.folder_list.set_conversations(are_shown=arguments.conversations)
         print("conversations" if (await mailbox.overview()).shows_conversations else "messages")
-        return DONE
 
     return with_cloud(arguments, view)
 

@@ -20,11 +20,7 @@ from penncloud.cli._command import (
 from penncloud.platform.terminal_text import exact
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.contents.text_formats import StoredText
-from penncloud.services.files.home.notes import (
-    MAX_NOTE_BYTES,
-    NoteAdministration,
-    check_size,
-)
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES, NoteAdministration, check_size
 
 
 def add_to(commands: Any) -> None:
@@ -54,7 +50,7 @@ def add_to(commands: Any) -> None:
 def _show(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         notes = NoteAdministration(cloud.files.trees, cloud.audit)
         note = await notes.open(name, arguments.path, actor=actor())
         text, charset = note.content.text, note.content.charset
@@ -62,7 +58,6 @@ def _show(arguments: argparse.Namespace) -> int:
             print(format_json(text=text, etag=note.entry.etag, charset=charset))
         else:
             print(text, end="", file=sys.stdout if sys.stdout.isatty() else exact(sys.stdout))
-        return DONE
 
     return with_cloud(arguments, show)
 

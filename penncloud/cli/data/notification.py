@@ -11,7 +11,6 @@ from msgspec import UNSET
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
@@ -62,7 +61,7 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         news = await cloud.feature(NotificationsFeature).admin.news(actor(), user)
         zone = (await cloud.people.get(user)).zone
         if arguments.json:
@@ -70,7 +69,6 @@ def _list(arguments: argparse.Namespace) -> int:
         else:
             rows = [(local_text(x.time, zone), x.kind, x.title, x.text) for x in news.notifications]
             print(format_table(("TIME", "KIND", "TITLE", "TEXT"), rows))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -78,9 +76,8 @@ def _list(arguments: argparse.Namespace) -> int:
 def _clear(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.name)
 
-    async def clear(cloud: Cloud) -> int:
+    async def clear(cloud: Cloud) -> None:
         await cloud.feature(NotificationsFeature).admin.clear(actor(), user)
-        return DONE
 
     return with_cloud(arguments, clear)
 
@@ -91,15 +88,14 @@ def _settings(arguments: argparse.Namespace) -> int:
     values = arguments.quiet_from, arguments.quiet_until, arguments.missed_mail
     change = SettingsChange(levels or UNSET, *(UNSET if x is None else x for x in values))
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         admin = cloud.feature(NotificationsFeature).admin
         settings = public_settings(await admin.change_settings(actor(), user, change))
         if arguments.json:
             print(format_json(**msgspec.structs.asdict(settings)))
-            return DONE
+            return
         quiet = f"{settings.quiet_from} to {settings.quiet_until}" if settings.quiet_from else "-"
         others = ("quiet hours", quiet), ("missed mail", settings.missed_mail)
         print(format_table(("SETTING", "VALUE"), [*settings.levels.items(), *others]))
-        return DONE
 
     return with_cloud(arguments, show)

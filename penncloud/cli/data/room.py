@@ -7,14 +7,7 @@ from typing import Any, get_args
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import (
-    DONE,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import add_command, add_group, add_json_option, print_list
 from penncloud.services.calendars.scheduling.rooms import RoomKind
 from penncloud.services.cloud import Cloud
 
@@ -55,11 +48,10 @@ def _remove(arguments: argparse.Namespace) -> int:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         rooms = await cloud.scheduling.rooms.all()
         rows = [(each.name, each.kind, each.title, each.description) for each in rooms]
         header = ("NAME", "KIND", "TITLE", "DESCRIPTION")
-        print(format_json(rooms=rooms) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, rooms=rooms)
 
     return with_cloud(arguments, run)

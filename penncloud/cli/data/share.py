@@ -8,7 +8,6 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
@@ -48,13 +47,12 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         shares = await cloud.file_admin.shares(actor(), user)
         if arguments.json:
             print(format_json(shares=shares))
         else:
             print(format_table(("RECIPIENT", "ACCESS", "OWNER", "PATH"), list(map(_row, shares))))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -67,9 +65,8 @@ def _add(arguments: argparse.Namespace) -> int:
     user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
     names = get_user_names(arguments, arguments.recipients)
 
-    async def add(cloud: Cloud) -> int:
+    async def add(cloud: Cloud) -> None:
         await cloud.file_admin.share(actor(), user, path, names, can_edit=arguments.edit)
-        return DONE
 
     return with_cloud(arguments, add, needs_directory=True)
 
@@ -78,8 +75,7 @@ def _remove(arguments: argparse.Namespace) -> int:
     user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
     recipient = get_user_name(arguments, arguments.recipient)
 
-    async def remove(cloud: Cloud) -> int:
+    async def remove(cloud: Cloud) -> None:
         await cloud.file_admin.end_share(actor(), user, path, recipient)
-        return DONE
 
     return with_cloud(arguments, remove)

@@ -7,15 +7,7 @@ from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.webhooks import webhook_url
@@ -48,27 +40,25 @@ def add_to(commands: Any) -> None:
 def _create(arguments: argparse.Namespace) -> int:
     user, url = get_user_name(arguments, arguments.user), cloud_url(arguments)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await get_account(cloud.table, user)
         access = await cloud.chat.channels.open(user, arguments.channel)
         _, token = await cloud.chat.webhooks.create(
             access, arguments.name, actor=actor(), requester=SYSTEM
         )
         print(webhook_url(url, token))
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=True)
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         found = await cloud.chat.webhooks.all(
             await cloud.chat.channels.open(SYSTEM, arguments.channel)
         )
         rows = [(x.id, x.creator, f"{x.created:%Y-%m-%dT%H:%M:%SZ}", x.name) for x in found]
         header = ("ID", "USER", "CREATED", "NAME")
-        print(format_json(webhooks=found) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, webhooks=found)
 
     return with_cloud(arguments, show)
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import DONE, add_command, format_table
+from penncloud.cli._command import add_command, format_table
 from penncloud.services.base.audit.log import AUDIT_KINDS
 from penncloud.services.cloud import Cloud
 
@@ -31,7 +31,7 @@ def add_to(commands: Any) -> None:
 
 
 def _run(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         if arguments.csv:
             async for piece in cloud.audit.as_csv(arguments.kind):
                 sys.stdout.buffer.write(piece)
@@ -39,6 +39,5 @@ def _run(arguments: argparse.Namespace) -> int:
             entries = (await cloud.audit.page("", _SHOWN, arguments.kind)).entries
             header = ("TIME (UTC)", "USER", "ACTION", "TARGET", "OUTCOME")
             print(format_table(header, [each.row for each in entries]))
-        return DONE
 
     return with_cloud(arguments, show)

@@ -14,7 +14,7 @@ from OpenSSL import crypto
 from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
 from twisted.internet.protocol import Protocol
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_records_key, with_table
+from penncloud.cli._cluster import add_cluster_options, get_cluster, get_directory, with_table
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -24,7 +24,6 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.cli._connector import connector_of
 from penncloud.cli._servers import http_section, smtp_section
 from penncloud.cli._thefts import public_dns, thefts_of
 from penncloud.deploy.layout import Layout
@@ -75,9 +74,7 @@ def run(arguments: argparse.Namespace) -> int:
     http = http_section(arguments)
 
     async def examine(table: Table, environment: Environment) -> int:
-        directory = connector_of(arguments).connect_directory(
-            environment, cluster, deadline_s=arguments.timeout, key=get_records_key(arguments)
-        )
+        directory = get_directory(arguments, environment, cluster)
         directory.start()
         cloud = Cloud(table, environment, cluster, directory=directory)
         try:

@@ -8,7 +8,6 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
@@ -40,14 +39,13 @@ def add_to(commands: Any) -> None:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         jobs = [job for job in await cloud.job_admin.all() if job.failures or not arguments.failing]
         if arguments.json:
             print(format_json(jobs=jobs))
         else:
             header = ("KIND", "KEY", "STATE", "NEXT RUN", "FAILURES", "LAST ERROR")
             print(format_table(header, [_row(job) for job in jobs]))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -58,7 +56,7 @@ def _row(job: JobInfo) -> tuple[object, ...]:
 
 
 def _retry(arguments: argparse.Namespace) -> int:
-    async def retry(cloud: Cloud) -> int:
+    async def retry(cloud: Cloud) -> None:
         if arguments.kind is None:
             count = await cloud.job_admin.retry_failing(actor())
             print(f"{count} failing {'job runs' if count == 1 else 'jobs run'} now")
@@ -66,6 +64,5 @@ def _retry(arguments: argparse.Namespace) -> int:
             key = "" if arguments.key == "-" else arguments.key
             await cloud.job_admin.retry(actor(), arguments.kind, key)
             print("The job runs now")
-        return DONE
 
     return with_cloud(arguments, retry)

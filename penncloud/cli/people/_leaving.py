@@ -158,19 +158,19 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
             # As from a script whose variable is not set. The data must not be deleted instead.
             raise ConfigurationError("--transfer-to needs the name of a user or group")
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         deletions, inheritance = cloud.deletions, cloud.deletions.inheritance()
         if arguments.cancel:
             await deletions.cancel(name, actor=actor())
             print(f"Cancelled the deletion of {name}.")
-            return DONE
+            return
         if is_group and not heir and not arguments.yes:
             try:
                 await deletions.delete_group(name, actor=actor())
             except NotConfirmed as error:
                 print(error, file=sys.stderr)
             else:
-                return DONE
+                return
         if warning := await deletions.warning(name, heir):
             print(warning, file=sys.stderr)
         if not arguments.yes:
@@ -181,7 +181,6 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
         if heir:
             print(f"Given to {heir}: {_listed(inheritance.given)}")
             print(f"Deleted: {_listed(inheritance.deleted)}")
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=True)
 
@@ -221,20 +220,19 @@ async def _complete(cloud: Cloud, name: str, command: str) -> None:
 def _release(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await cloud.deletions.release(name, actor=actor())
         print(f"Released the name {name}.")
-        return DONE
 
     return with_cloud(arguments, run)
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
         if arguments.json:
             print(format_json(deletions=[DeletionStatus.of(each) for each in deletions]))
-            return DONE
+            return
         rows = [
             (
                 each.name,
@@ -246,6 +244,5 @@ def _list(arguments: argparse.Namespace) -> int:
             for each in deletions
         ]
         print(format_table(("NAME", "STARTED", "HEIR", "STATE", "PROBLEM"), rows))
-        return DONE
 
     return with_cloud(arguments, run)

@@ -9,14 +9,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_json_option,
-    format_json,
-    read_input,
-)
+from penncloud.cli._command import actor, add_command, add_json_option, format_json, read_input
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import ProfileChange
@@ -48,7 +41,7 @@ def add_profile_command(actions: Any) -> argparse.ArgumentParser:
 def _profile(arguments: argparse.Namespace) -> int:
     picture = None if arguments.photo is None else read_input(arguments.photo, MAX_PICTURE_BYTES)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         name = (await get_account(cloud.table, arguments.name)).name
         change = ProfileChange(
             arguments.full_name,
@@ -79,6 +72,5 @@ def _profile(arguments: argparse.Namespace) -> int:
                 print(f"language: {person.language}")
             if person.region:
                 print(f"region: {person.region}")
-        return DONE
 
     return with_cloud(arguments, run)

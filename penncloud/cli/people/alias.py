@@ -6,20 +6,8 @@ import argparse
 from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import (
-    add_cluster_options,
-    get_cluster,
-    get_user_names,
-)
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_names
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.user_names import bare_address
 
@@ -55,9 +43,8 @@ def _put(arguments: argparse.Namespace) -> int:
     domains = None if arguments.coordinators else cluster.domains
     targets = get_user_names(arguments, arguments.targets)
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         await cloud.mail.admin.put_alias(actor(), arguments.address, targets, domains)
-        return DONE
 
     return with_cloud(arguments, run, needs_directory=any("@" in each for each in targets))
 
@@ -69,11 +56,10 @@ def _remove(arguments: argparse.Namespace) -> int:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         aliases = await cloud.mail.admin.aliases()
         rows = [(each.address, " ".join(each.targets)) for each in aliases]
         header = ("ADDRESS", "USERS AND GROUPS")
-        print(format_json(aliases=aliases) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, aliases=aliases)
 
     return with_cloud(arguments, run)

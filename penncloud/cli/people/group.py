@@ -6,19 +6,14 @@ import argparse
 from typing import Any, Final
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import (
-    add_cluster_options,
-    get_user_name,
-    get_user_names,
-)
+from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
 from penncloud.cli._command import (
-    DONE,
     actor,
     add_command,
     add_group,
     add_json_option,
     format_json,
-    format_table,
+    print_list,
 )
 from penncloud.cli.people._leaving import add_delete_options, delete_group
 from penncloud.platform.errors import ConfigurationError
@@ -112,9 +107,8 @@ def _set(arguments: argparse.Namespace) -> int:
         raise ConfigurationError("name a setting, such as --folder; `group show` lists them")
     name = get_user_name(arguments, arguments.group)
 
-    async def change(cloud: Cloud) -> int:
+    async def change(cloud: Cloud) -> None:
         await cloud.user_admin.update_group(actor(), name, changes)
-        return DONE
 
     return with_cloud(arguments, change, needs_directory=True)
 
@@ -122,12 +116,12 @@ def _set(arguments: argparse.Namespace) -> int:
 def _show(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.group)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         group = await cloud.groups.get(name)
         used_bytes = (await cloud.quotas.usage(name)).total
         if arguments.json:
             print(format_json(group=public_group(group), used_bytes=used_bytes))
-            return DONE
+            return
         print(f"description: {group.description or '-'}")
         for field in ("members", *_LISTS):
             print(f"{field}: {' '.join(getattr(group, field)) or '-'}")
@@ -135,7 +129,6 @@ def _show(arguments: argparse.Namespace) -> int:
             print(f"{option.removeprefix('--')}: {'yes' if getattr(group, field) else 'no'}")
         quota = size_text(group.quota) if group.quota else quota_text(group.quota)
         print(f"quota: {quota}\nused: {size_text(used_bytes)}")
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -162,11 +155,10 @@ def _remove(arguments: argparse.Namespace) -> int:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         groups = [public_group(each) for each in await cloud.groups.all()]
         rows = [(each.name, " ".join(each.members) or "-", each.description) for each in groups]
         header = ("GROUP", "MEMBERS", "DESCRIPTION")
-        print(format_json(groups=groups) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, groups=groups)
 
     return with_cloud(arguments, show)

@@ -8,15 +8,7 @@ from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.cli._servers import http_section
 from penncloud.platform.config import Http
 from penncloud.platform.errors import ConfigurationError
@@ -51,15 +43,14 @@ def add_to(commands: Any) -> None:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         links = await cloud.oidc_links.all()
         rows = [
             (x.user, _time(x.last_login), _time(x.access_ends), x.issuer, x.subject, x.label)
             for x in links
         ]
         header = ("USER", "LAST LOGIN", "ACCESS ENDS", "ISSUER", "SUBJECT", "LABEL")
-        print(format_json(links=links) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, links=links)
 
     return with_cloud(arguments, show)
 
@@ -70,9 +61,8 @@ def _link(arguments: argparse.Namespace) -> int:
     if not issuer:
         raise ConfigurationError("use --config with a file that has oidc_issuer in [http]")
 
-    async def link(cloud: Cloud) -> int:
+    async def link(cloud: Cloud) -> None:
         await cloud.oidc_links.link(actor(), name, issuer, arguments.subject, http.oidc_access_days)
-        return DONE
 
     return with_cloud(arguments, link, needs_directory=True)
 

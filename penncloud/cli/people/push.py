@@ -7,14 +7,7 @@ from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.push.feature import PushFeature
@@ -34,13 +27,12 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         await get_account(cloud.table, name)
         devices = await cloud.feature(PushFeature).devices.listed(name)
         rows = [(each.id, each.name, each.service, each.problem) for each in devices]
         header = ("ID", "DEVICE", "SERVICE", "PROBLEM")
-        print(format_json(devices=devices) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, devices=devices)
 
     return with_cloud(arguments, show)
 

@@ -9,15 +9,7 @@ from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    DONE,
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import FEATURE_SCOPES, Cloud
 
@@ -56,13 +48,12 @@ def _create(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
     scopes = re.findall(r"[^\s,;]+", " ".join(arguments.scope).lower())
 
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         label, days = arguments.label, arguments.days
         token, _ = await cloud.api_tokens.create(
             name, label, scopes, days, actor=actor(), requester=SYSTEM
         )
         print(token)
-        return DONE
 
     return with_cloud(arguments, run)
 
@@ -70,15 +61,14 @@ def _create(arguments: argparse.Namespace) -> int:
 def _list(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
 
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         tokens = await cloud.api_tokens.all(name)
         rows = [
             (each.id, ",".join(each.scopes), _time(each.expires), _time(each.last_used), each.label)
             for each in tokens
         ]
         header = ("ID", "SCOPES", "EXPIRES", "LAST USED", "LABEL")
-        print(format_json(tokens=tokens) if arguments.json else format_table(header, rows))
-        return DONE
+        print_list(arguments, header, rows, tokens=tokens)
 
     return with_cloud(arguments, show)
 

@@ -13,7 +13,7 @@ from msgspec.structs import asdict
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, actor, add_command, add_group, add_json_option, format_json
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, format_json
 from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.cli.people._joining import add_import_command
 from penncloud.cli.people._leaving import add_user_commands
@@ -175,7 +175,7 @@ def _revoke(arguments: argparse.Namespace) -> int:
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(cloud: Cloud) -> int:
+    async def show(cloud: Cloud) -> None:
         if arguments.json:
             users = await cloud.user_admin.users([name async for name in cloud.accounts.names()])
             print(format_json(users=[each.public for each in users]))
@@ -185,7 +185,6 @@ def _list(arguments: argparse.Namespace) -> int:
         else:
             async for account in cloud.accounts.all():
                 print(format_account(account))
-        return DONE
 
     return with_cloud(arguments, show)
 
@@ -218,7 +217,7 @@ def _admin(arguments: argparse.Namespace) -> int:
 
 
 def _quota(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
+    async def run(cloud: Cloud) -> None:
         if arguments.set is not None:
             await cloud.user_admin.set_quota(actor(), arguments.name, parse_quota(arguments.set))
         user = (await cloud.user_admin.user(arguments.name)).public
@@ -227,7 +226,6 @@ def _quota(arguments: argparse.Namespace) -> int:
         else:
             used_gb = user.storage.used_bytes / GB
             print(f"{used_gb:.3f} GB used, quota: {quota_text(user.quota_bytes)}")
-        return DONE
 
     return with_cloud(arguments, run)
 

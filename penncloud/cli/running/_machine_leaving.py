@@ -16,7 +16,6 @@ from typing import Any, Final
 
 import msgspec
 from attrs import evolve
-from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli._cluster import (
     add_data_option,
@@ -44,6 +43,7 @@ from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.services.cluster.dns_report import read_dns_report
+from penncloud.store.client.connect import started
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
 from penncloud.store.coordinator.cluster_records import RecordReader
 from penncloud.store.coordinator.invitations import bar_machine, read_invitations
@@ -205,12 +205,8 @@ async def _warn_of_backups(
     from penncloud.services.cloud import Cloud
 
     cluster = get_cluster(arguments)
-    table = connector_of(arguments).connect_table(environment, cluster)
-    table.start()
-    try:
+    async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
         stored, _ = await Cloud(table, environment, cluster).feature(BackupPlanFeature).plans.read()
-    finally:
-        await maybeDeferred(table.stop)
     if stored is not None and stored.plan.machine == machine:
         print(
             f"The automatic backups are in {stored.plan.target} on this machine. No more are made until"

@@ -6,8 +6,6 @@ import argparse
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 
-from twisted.internet.defer import maybeDeferred
-
 from penncloud.cli._cluster import get_cluster
 from penncloud.cli._command import actor
 from penncloud.cli._connector import connector_of
@@ -15,6 +13,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.cluster.admin import Action, audited_action
+from penncloud.store.client.connect import started
 
 
 @asynccontextmanager
@@ -25,12 +24,9 @@ async def audited(
     async with AsyncExitStack() as stack:
         # KeyError, OSError: the user of a container need not have a name.
         with suppress(PennCloudError, KeyError, OSError):
-            name, table = (
-                actor(),
-                connector_of(arguments).connect_table(environment, get_cluster(arguments)),
-            )
-            table.start()
-            stack.push_async_callback(lambda: maybeDeferred(table.stop))
+            name = actor()
+            table = connector_of(arguments).connect_table(environment, get_cluster(arguments))
+            await stack.enter_async_context(started(table))
             audit = AuditLog(table, environment)
             stack.push_async_callback(audit.stop)
             await stack.enter_async_context(audited_action(audit, name, action, arguments.id))

@@ -14,7 +14,6 @@ from urllib.parse import urlsplit
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.abstract import isIPAddress
-from twisted.internet.defer import maybeDeferred
 from twisted.names.common import ResolverBase
 
 from penncloud.deploy import serving
@@ -48,7 +47,7 @@ from penncloud.services.formats.addresses import ascii_domain
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.services.mail.authentication.sts_policies import configured_policy
 from penncloud.services.mail.authentication.wanted_records import dkim_record
-from penncloud.store.client.connect import connect_table
+from penncloud.store.client.connect import connect_table, started
 from penncloud.store.client.directory import ClusterView
 from penncloud.store.client.store_table import StoreTable
 from penncloud.store.coordinator.dual_stack_machines import read_dual_stack
@@ -231,11 +230,8 @@ async def open_machine(
     cluster = read_cluster(layout)
     credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
     table = connect_table(evolve(environment, credentials=credentials), cluster)
-    table.start()
-    try:
+    async with started(table):
         yield Machine(environment, layout, cloud, table)
-    finally:
-        await maybeDeferred(table.stop)
 
 
 def agent_hosts(view: ClusterView) -> dict[str, str]:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, cast
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 from twisted.internet.defer import maybeDeferred
@@ -36,6 +36,25 @@ _CHECK_TIMEOUT_S: Final = 5.0
 # The first connection to a database creates the tables, and waits for the disk for each of them.
 _SLOW_DATABASE_S: Final = 60.0
 _SCHEMES: Final = ("postgresql://", "postgres://")
+
+
+class _Client(Protocol):
+    def start(self) -> object: ...
+
+    def stop(self) -> object: ...
+
+
+_C = TypeVar("_C", bound=_Client)
+
+
+@asynccontextmanager
+async def started(client: _C) -> AsyncIterator[_C]:
+    """Start a table, a directory or another client, and stop it after the block."""
+    client.start()
+    try:
+        yield client
+    finally:
+        await maybeDeferred(client.stop)
 
 
 def connect_table(environment: Environment, cluster: Cluster) -> StoreTable:
