@@ -12,9 +12,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from penncloud.cli import _old_names
-from penncloud.cli._argument_parser import ArgumentParser
-from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE
+from penncloud.cli import legacy
+from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE, ArgumentParser
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.systemd_units import enabled_unit
@@ -110,7 +109,7 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     for name in named or _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)
     if not is_completion:
-        _old_names.add_to(commands)
+        legacy.add_to(commands)
     return top
 
 
@@ -142,7 +141,7 @@ def _run_parser(
         return exit_.code if isinstance(exit_.code, int) else USAGE
     parsed.connector = connector
     try:
-        _old_names.check(parsed)
+        legacy.check(parsed)
         code: int = parsed.run(parsed)
     except (Unavailable, AgentUnreachable) as error:
         return _fail(_explain_unavailable(error, parsed), UNAVAILABLE)

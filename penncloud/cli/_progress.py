@@ -11,8 +11,12 @@ from types import TracebackType
 from typing import Final, Self
 
 from penncloud.platform.terminal_text import exact
+from penncloud.services.formats.sources import Skipped
 
 _REDRAW_S: Final = 0.1
+
+# The most lines about skipped items. A directory can have thousands of such files.
+_MAX_NOTES: Final = 100
 
 
 class Progress:
@@ -61,3 +65,26 @@ def printable(text: str) -> str:
     """Replace control characters and invalid bytes, which the names of files can contain."""
     encoding = sys.stdout.encoding or "utf-8"
     return re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", text).encode(encoding, "replace").decode(encoding)
+
+
+class ImportProgress(Progress):
+    """Prints one line per folder or channel, which on a terminal shows the progress, and one per problem."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._notes = 0
+        self.has_failures = False
+
+    def problem(self, skipped: Skipped) -> None:
+        if skipped.is_failure or skipped.is_warning:
+            self.has_failures |= skipped.is_failure
+            self.print(f"{skipped.position}: {skipped.problem}")
+            return
+        self._notes += 1
+        if self._notes <= _MAX_NOTES:
+            self.print(f"{skipped.position}: left out: {skipped.problem}")
+        elif self._notes == _MAX_NOTES + 1:
+            self.print("More is left out, but only failures are listed from here on.")
+
+    def print(self, text: str) -> None:
+        super().print(printable(text))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
-from penncloud.cli import _main, _old_names
+from penncloud.cli import _main, legacy
 from penncloud.cli.diagnosis import status
 from penncloud.platform.metrics import exposition
 from penncloud.store.client.directory import ClusterView, TabletInfo
@@ -106,7 +106,7 @@ class ScriptTests(WarningCase):
         )
 
     def test_an_installation_names_the_script(self):
-        self.patch(_old_names, "_CHECKOUT", Path(self.mktemp()))
+        self.patch(legacy, "_CHECKOUT", Path(self.mktemp()))
         for name in ("simulate", "torture"):
             self.assertEqual(_main.run([name, "--minutes=1"]), 2)
             self.assertWarned(f"run scripts/{name} in a checkout")

@@ -11,7 +11,7 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import DONE, FAILED, actor, add_command
-from penncloud.cli.data._import_progress import ImportProgress
+from penncloud.cli._progress import ImportProgress
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.chat.posting.attachments import StoredFile

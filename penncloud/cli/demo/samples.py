@@ -10,11 +10,10 @@ from zipfile import ZipFile
 
 from attrs import evolve
 
+from penncloud.cli.demo.calendars import add_invitations, add_shared_calendars
 from penncloud.cli.demo.chat import add_chat
 from penncloud.cli.demo.contacts import add_contacts
 from penncloud.cli.demo.history import add_history
-from penncloud.cli.demo.invitations import add_invitations
-from penncloud.cli.demo.shared_calendars import add_shared_calendars
 from penncloud.cli.demo.team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback

@@ -23,9 +23,8 @@ from penncloud.cli._cluster import (
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import _machine_leaving
-from penncloud.cli.running._last_server import may_stop
 from penncloud.cli.running._node_invite import add_invite_commands
-from penncloud.cli.running._server_actions import audited
+from penncloud.cli.running._server_actions import audited, may_stop
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.machine_removal import parse_machine_name

@@ -20,10 +20,9 @@ from penncloud.deploy import serving
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.configuration import chosen_url, current_value, read_cluster, read_topology
 from penncloud.deploy.dns.lexicon import LexiconZones
-from penncloud.deploy.dns.plan import Owned
+from penncloud.deploy.dns.plan import Owned, revocations
 from penncloud.deploy.dns.rfc2136 import Rfc2136Zones
 from penncloud.deploy.dns.state import DnsState
-from penncloud.deploy.dns.stolen_keys import revocations
 from penncloud.deploy.dns.wanted import Site
 from penncloud.deploy.dns.zones import Zones, is_within
 from penncloud.deploy.layout import Layout

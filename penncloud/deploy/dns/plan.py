@@ -2,6 +2,8 @@
 
 The cloud owns single values, not names. A value that somebody else adds or edits is foreign, and stays
 until the administrator gives it to the cloud.
+
+Stolen DKIM keys are revoked at once. The records of other old keys stay for a week.
 """
 
 from __future__ import annotations
@@ -16,12 +18,15 @@ from penncloud.deploy.dns.wanted import Slot, Wishes
 from penncloud.deploy.dns.zones import ALIAS, DELEGATION, PROXY, Change, Listing
 from penncloud.platform.dns_record import ADDRESS_TYPES, DnsRecord
 from penncloud.services.cluster.dns_report import Entry, EntryState
+from penncloud.services.mail.authentication.dkim_keys import Revoked
 
 # The record of a DKIM key outlasts the key, for mail that is still on its way.
 OLD_KEY_KEPT_S: Final = 7 * 86_400.0
 MAX_OLD_KEYS: Final = 50
 # The TXT records with which a slot competes. Two of a kind are invalid (RFC 7208, 4.5; RFC 8461, 3.1).
 _PREFIXES: Final = {"SPF": "v=spf1", "DMARC": "v=dmarc1", "MTA-STS": "v=stsv1", "TXT": "path="}
+
+_NO_KEY: Final = "v=DKIM1; p="  # RFC 6376, 3.6.1
 
 
 class Owned(msgspec.Struct, frozen=True):
@@ -237,3 +242,16 @@ def _competes(slot: Slot, record: DnsRecord, owned: Collection[str]) -> bool:
 
 def _texts(records: Iterable[DnsRecord]) -> list[str]:
     return sorted(map(str, records))
+
+
+def revocations(
+    domain: str, revoked: Revoked, wanted: Sequence[DnsRecord], owned: Mapping[str, Owned]
+) -> list[DnsRecord]:
+    """Return the records that replace those of stolen keys. A disk can also have their predecessors."""
+    names = set()
+    for each in owned.values():
+        selector, _, its_domain = each.record.name.partition("._domainkey.")
+        is_stolen = selector in revoked.selectors or 0 < each.seen_at < revoked.at
+        if is_stolen and its_domain == domain and each.record.value != _NO_KEY:
+            names.add(each.record.name)
+    return [DnsRecord(name, "TXT", _NO_KEY) for name in sorted(names - {x.name for x in wanted})]
