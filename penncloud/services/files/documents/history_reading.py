@@ -12,12 +12,12 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Checked, Edit
 from penncloud.services.files.documents.access import Document, Guest
-from penncloud.services.files.documents.history.recording import read_parts, unpack
+from penncloud.services.files.documents.history.recording import unpack
 from penncloud.services.files.documents.history.replay import Piece, replay
 from penncloud.services.files.documents.history.rows import INDEX, Index, Restore, State
 from penncloud.services.files.documents.history.states import new_segment, with_edits
 from penncloud.services.files.documents.replica import Cut, NoSuchDocument, Replica
-from penncloud.services.files.documents.rows import HEAD, LAST
+from penncloud.services.files.documents.rows import HEAD, LAST, read_parts
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.tree.entries import NoSuchEntry
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -105,8 +106,7 @@ async def new_snapshot(
     environment: Environment, state: bytes, text: str
 ) -> tuple[Snapshot, list[SubOperation]]:
     """Return a snapshot for the state of a text, and the operations that store it."""
-    data = await environment.run_in_thread(zlib.compress, state, 1)
-    parts = [data[at : at + MAX_VALUE_BYTES] for at in range(0, len(data), MAX_VALUE_BYTES)]
+    parts = split_parts(await environment.run_in_thread(zlib.compress, state, 1))
     snapshot = Snapshot(new_id(environment), len(parts), len(state) - len(text.encode()))
     return snapshot, [each.put(part) for each, part in zip(snapshot.columns, parts, strict=True)]
 
@@ -115,7 +115,17 @@ async def read_snapshot(
     environment: Environment, row: ReadOnlyRow, snapshot: Snapshot
 ) -> SharedText:
     """Raises Conflict if the snapshot has been replaced."""
-    parts = await row.get_many(snapshot.columns)
-    if not all(parts):
+    parts = await read_parts(row, snapshot.columns)
+    return await SharedText.of_state(environment, zlib.decompress(b"".join(parts)))
+
+
+def split_parts(data: bytes) -> list[bytes]:
+    return [data[at : at + MAX_VALUE_BYTES] for at in range(0, len(data), MAX_VALUE_BYTES)]
+
+
+async def read_parts(row: ReadOnlyRow, columns: Sequence[Column[bytes]]) -> list[bytes]:
+    """Raises Conflict if one has been deleted."""
+    parts = [each for each in await row.get_many(columns) if each]
+    if len(parts) < len(columns):
         raise Conflict(0, None)
-    return await SharedText.of_state(environment, zlib.decompress(b"".join(filter(None, parts))))
+    return parts

@@ -61,12 +61,12 @@ async def read_text(tree: Tree[Read], file: Entry) -> StoredText:
     if file.is_folder:
         raise NotEditable(tr("“{name}” is a folder", name=file.name))
     check_size(file.size)
-    stored = await tree.environment.run_in_thread(StoredText.decode, await _read(tree, file))
+    stored = await tree.environment.run_in_thread(StoredText.decode, await read_content(tree, file))
     check_size(len(stored.text.encode()))
     return stored
 
 
-async def _read(tree: Tree[Read], file: Entry) -> bytes:
+async def read_content(tree: Tree[Read], file: Entry) -> bytes:
     return b"".join([piece async for piece in tree.read(file)])
 
 
@@ -131,8 +131,10 @@ class Saver:
     async def _write_file(self, file: Entry, marking: Sequence[SubOperation]) -> Head:
         cut, head = self._cut, self._cut.head
         tree = self._tree_of_last_author()
-        old, now = await _read(tree, file), tree.now()
-        codec, content = await tree.environment.run_in_thread(_encode, head, old, cut.text)
+        old, now = await read_content(tree, file), tree.now()
+        codec, content = await tree.environment.run_in_thread(
+            lambda: encode_text(decode_content(head, old), cut.text)
+        )
         if content == old:
             await tree.writable_row().mutate([if_unchanged(file), *marking])
             return head
@@ -172,7 +174,7 @@ class Saver:
         head, base = replace(cut.head, etag=file.etag, stretch_began=0.0), str(text)
         # Our own content must not be read in a guessed charset, or be refused for its size.
         is_candidate = not cut.head.etag and file.size <= _MAX_FILE_BYTES
-        if is_candidate and _decode(head, await _read(tree, file)).text == base:
+        if is_candidate and decode_content(head, await read_content(tree, file)).text == base:
             await cut.row.mutate(cut.replace_head(replace(cut.head, etag=file.etag)))
             return
         try:
@@ -242,14 +244,13 @@ class Saver:
         return [each for each in chain.from_iterable(entries) if not each.is_from_file]
 
 
-def _decode(head: Head, content: bytes) -> StoredText:
+def decode_content(head: Head, content: bytes) -> StoredText:
     raw = content.removeprefix(head.byte_order_mark).decode(head.codec, "replace")
     return StoredText(raw, head.codec, head.byte_order_mark)
 
 
-def _encode(head: Head, old: bytes, text: str) -> tuple[str, bytes]:
+def encode_text(stored: StoredText, text: str) -> tuple[str, bytes]:
     """Return the codec and the content for a text. It is UTF-8 if the file's charset lacks a character."""
-    stored = _decode(head, old)
     try:
         return stored.codec, stored.encode(text)
     except NotInCharset:

@@ -10,11 +10,16 @@ from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
-from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
+from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.differences import compare
 from penncloud.services.files.documents.replica import NoSuchDocument, Replica
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD, LAST, read_snapshot
-from penncloud.services.files.documents.saving import read_text
+from penncloud.services.files.documents.saving import (
+    decode_content,
+    encode_text,
+    read_content,
+    read_text,
+)
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.document_marks import MARKS, MOVES
 from penncloud.services.files.tree.entries import Entry, if_exists
@@ -56,18 +61,14 @@ async def _content(tree: Tree[Read], file: Entry, replica: Replica) -> bytes:
     if found := await if_exists(tree.find_id(file.id)):  # not in the trash
         file = found[1]
     if file.etag == head.etag:
-        content = b"".join([piece async for piece in tree.read(file)])
-        raw = content.removeprefix(head.byte_order_mark).decode(head.codec, "replace")
-        stored = StoredText(raw, head.codec, head.byte_order_mark)
+        stored = decode_content(head, await read_content(tree, file))
     else:
         if await tree.row.get(MARKS[file.id]) != mark.value:
             raise Conflict(0, None)
         stored = await read_text(tree, file)
         await _merge(environment, replica, mark.value.position if mark.value else 0, stored.text)
-    try:
-        return await environment.run_in_thread(stored.encode, str(replica.text))
-    except NotInCharset:
-        return await environment.run_in_thread(stored.in_utf8().encode, str(replica.text))
+    _, content = await environment.run_in_thread(encode_text, stored, str(replica.text))
+    return content
 
 
 async def _merge(environment: Environment, replica: Replica, position: int, text: str) -> None:

@@ -17,6 +17,7 @@ from penncloud.services.files.documents.comments.people import (
     MENTION,
     author_of,
     present_users,
+    readers_among,
 )
 from penncloud.services.files.documents.comments.rows import Author, Thread
 from penncloud.services.files.documents.comments.threads import (
@@ -27,7 +28,7 @@ from penncloud.services.files.documents.comments.threads import (
 )
 from penncloud.services.identity.profiles import Person
 from penncloud.web.core.application import Application, json_response
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import with_error_responses
@@ -60,11 +61,7 @@ class _Move(msgspec.Struct):
     place: Place
 
 
-class CommentRoutes:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._cloud = context.cloud
-
+class CommentRoutes(Pages):
     def mount(self, app: Application) -> None:
         route = partial(app.route, access="public", max_body_bytes=_MAX_BODY_BYTES)
         route(_URL)(with_error_responses(self.threads))
@@ -103,7 +100,8 @@ class CommentRoutes:
             raise WebError(403, tr("Guests cannot search for people."))
         typed = unicodedata.normalize("NFKC", request.query.text("q", ""))
         people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
-        readers = await self._cloud.documents.readers_among(document, [x.name for x in people])
+        names = [each.name for each in people]
+        readers = await readers_among(self._cloud.documents.trees, document.address, names)
         people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))
         return self._context.page(
             request, "files/document-comments-people.html", people=people, readers=readers
@@ -136,7 +134,7 @@ class CommentRoutes:
 
     async def _commenter(self, request: WebRequest, document_id: str) -> Commenter:
         document, author = await self._open(request, document_id)
-        return self._cloud.documents.commenter(document.require(Edit), author)
+        return Commenter(self._cloud.documents.trees, document.require(Edit), author)
 
     async def _people(self, threads: list[Thread], *, with_photos: bool) -> dict[Author, Person]:
         """Return the profiles of the authors whose accounts still exist."""

@@ -11,7 +11,7 @@ from attrs import define, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.services.base.records import Column, ReadOnlyRow, Slot
+from penncloud.services.base.records import Slot
 from penncloud.services.files.documents.history.rows import (
     INDEX,
     PARTS,
@@ -22,9 +22,9 @@ from penncloud.services.files.documents.history.rows import (
 from penncloud.services.files.documents.history.states import with_edits, with_outside_change
 from penncloud.services.files.documents.history.thinning import superfluous_segments
 from penncloud.services.files.documents.replica import Cut
-from penncloud.services.files.documents.rows import Change
-from penncloud.store.table import AppendCell, Conflict, PutCell, SubOperation
-from penncloud.store.wire.limits import MAX_MUTATION_BYTES, MAX_VALUE_BYTES
+from penncloud.services.files.documents.rows import Change, read_parts, split_parts
+from penncloud.store.table import AppendCell, PutCell, SubOperation
+from penncloud.store.wire.limits import MAX_MUTATION_BYTES
 
 # Each save rewrites the tail, until it is large enough for a part.
 _TAIL_BYTES: Final = 16 * 1024
@@ -84,21 +84,13 @@ class Recording:
 
     async def _add_updates(self, segment: Segment, updates: Sequence[AuthoredUpdate]) -> Segment:
         data = await self._environment.run_in_thread(zlib.compress, msgspec.msgpack.encode(updates))
-        parts = [data[at : at + MAX_VALUE_BYTES] for at in range(0, len(data), MAX_VALUE_BYTES)]
+        parts = split_parts(data)
         segment = self._add_parts(segment, len(segment.columns), parts)
         return replace(segment, update_parts=segment.update_parts + len(parts))
 
     def _add_parts(self, segment: Segment, first: int, parts: Sequence[bytes]) -> Segment:
         self._puts += [PARTS[segment.id, at].put(part) for at, part in enumerate(parts, first)]
         return replace(segment, stored_bytes=segment.stored_bytes + sum(map(len, parts)))
-
-
-async def read_parts(row: ReadOnlyRow, columns: Sequence[Column[bytes]]) -> list[bytes]:
-    """Raises Conflict if one has been deleted."""
-    parts = [each for each in await row.get_many(columns) if each]
-    if len(parts) < len(columns):
-        raise Conflict(0, None)
-    return parts
 
 
 def unpack(parts: Sequence[bytes]) -> tuple[bytes, list[AuthoredUpdate]]:
