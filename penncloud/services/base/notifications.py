@@ -113,6 +113,17 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
         )
         return text.replace(self.period.written, translate(period_message(start, end)), 1)
 
+    def translated(self, zone: tzinfo) -> Notification:
+        """Return the form for a device, which has only the final texts, in the reader's language."""
+        return msgspec.structs.replace(
+            self,
+            title=self.translated_title,
+            text=self.text_in(zone),
+            period=None,
+            title_wording=None,
+            text_wording=None,
+        )
+
     @property
     def source(self) -> str:
         return self.key.partition("/")[0]

@@ -14,7 +14,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.declarations import Feature
-from penncloud.services.base.jobs.migrator import NextOwners
+from penncloud.services.base.jobs.migrator import NextOwners, all_owners
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.notifications import Notifications
 
@@ -24,7 +24,6 @@ PURGE: Final = JobKind(
 )
 # A deleted thing does not know who has a notification about it, so one job looks at all users.
 _NOTIFICATIONS: Final = "notifications"
-_OWNERS_PER_READ: Final = 100
 
 # A name for administrators, and the work.
 Step = tuple[str, Callable[[], Awaitable[object]]]
@@ -69,7 +68,7 @@ class Purging:
 
     async def steps(self) -> AsyncIterator[Step]:
         """Yield the steps that purge everything now, also what earlier releases have deleted."""
-        owners = [each async for each in self._owners()]
+        owners = [each async for each in all_owners(self._next_owners)]
         # A feature can delete data of an earlier one, as contacts do with birthdays.
         for feature in reversed(self._features):
             keys = owners if feature.is_purged_by_owner else []
@@ -84,16 +83,10 @@ class Purging:
     async def _purge_notifications(self) -> None:
         """If that fails for some users, do it for the others and raise the first error."""
         first: PennCloudError | None = None
-        async for owner in self._owners():
+        async for owner in all_owners(self._next_owners):
             try:
                 await self._notifications.purge(owner)
             except PennCloudError as error:
                 first = first or error
         if first is not None:
             raise first
-
-    async def _owners(self) -> AsyncIterator[str]:
-        last = ""
-        while owners := await self._next_owners(last, _OWNERS_PER_READ):
-            for last in owners:
-                yield last

@@ -409,9 +409,7 @@ class Accounts:
                     " start with a letter, do not end with a dot and do not contain two dots in a row."
                 )
             )
-        if name in RESERVED and not reserved_names:
-            raise NameTaken(tr("The username {name} is taken.", name=name))
-        if await self.exists(name):
+        if (name in RESERVED and not reserved_names) or await self.exists(name):
             raise NameTaken(tr("The username {name} is taken.", name=name))
         # The user would get the mail for this address.
         if kind := await find_name(self._table, name):

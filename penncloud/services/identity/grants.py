@@ -321,11 +321,9 @@ class Grants:
         off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
         return {key: Access() if key[0] in off else each for key, each in rights.items()}
 
-    async def granted(
-        self, feature: str, owner: str, item: str, user: str, *, needs_maker: bool = False
-    ) -> Right:
+    async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""
-        return Access(grants=await self._applying(feature, owner, item, user, needs_maker)).right
+        return Access(grants=await self._applying(feature, owner, item, user, False)).right
 
     async def _applying(
         self, feature: str, owner: str, item: str, user: str, needs_maker: bool

@@ -36,6 +36,7 @@ from penncloud.services.identity.accounts import (
     Account,
     NoSuchAccount,
     check_not_foreign,
+    get_account,
     is_valid_name,
 )
 from penncloud.services.identity.groups import find_group
@@ -334,8 +335,8 @@ class Deletions:
         account = None
         if is_group:
             await self._common.groups.get(name)
-        elif (account := await self._accounts.get(name)) is None:
-            raise NoSuchAccount(tr("There is no account {name}.", name=name))
+        else:
+            account = await get_account(self._table, name)
         deletions = {each.name: each for each in await self._row.values(DELETIONS)}
         for other in deletions.values():
             if other.heir == name and other.stage != "deleted":

@@ -24,7 +24,6 @@ from penncloud.services.base.secrets import SharedKey
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.cooperation import PushSender
-from penncloud.services.notifications.translated import translated
 from penncloud.services.push.client import PushClient, PushFailed, PushPostponed, SubscriptionEnded
 from penncloud.services.push.devices import Device, Devices
 from penncloud.services.push.protocol import (
@@ -170,7 +169,7 @@ class Sender(PushSender):
             # The zone in which the time was written is a better guess than UTC.
             notification = replace(notification, period=None)
         with speaking(await self._common.locales.of(person)):
-            return translated(notification, person.zone)
+            return notification.translated(person.zone)
 
     async def _post(self, device: Device, notification: Notification, news: News | None) -> None:
         to, age_s = device.subscription, max(0.0, self._now() - notification.time)

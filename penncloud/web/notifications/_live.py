@@ -17,7 +17,6 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.notifications.announcer import MAX_PUSHED
 from penncloud.services.notifications.feature import NotificationsFeature
-from penncloud.services.notifications.translated import translated
 from penncloud.web.core.events import MAX_STREAMS
 from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.core.topics import Batch, Event, Feed
@@ -53,7 +52,7 @@ async def state_of(cloud: Cloud, user: str, news: News, zone: tzinfo) -> State:
         news.counts,
         {each.key: each.url for each in news.notifications},
         max((each.time for each in news.notifications), default=0.0),
-        [translated(each, zone) for each in reversed(alerts[:MAX_PUSHED])],
+        [each.translated(zone) for each in reversed(alerts[:MAX_PUSHED])],
     )
 
 

@@ -59,9 +59,6 @@ class NotificationPages(Pages):
             return json_response(request, {})
         return see_other(request, "/" if form.text("home", "") else "/notifications")
 
-    async def settings(self, request: WebRequest) -> bytes:
-        return await self._settings_page(request)
-
     async def change_settings(self, request: WebRequest) -> bytes:
         form = request.form()
         kinds = [each.name for each in self._cloud.notifications.kinds]
@@ -77,10 +74,10 @@ class NotificationPages(Pages):
             await self._feature.choices.change(request.login.name, change, str(time_zone(request)))
         except BadSettings as error:
             typed = msgspec.convert(entered, Settings)
-            return await self._settings_page(request, typed, sentence(error))
+            return await self.settings(request, typed, sentence(error))
         return see_other(request, "/notifications/settings?saved=1")
 
-    async def _settings_page(
+    async def settings(
         self, request: WebRequest, typed: Settings | None = None, problem: str = ""
     ) -> bytes:
         user = request.login.name

@@ -10,7 +10,7 @@ not be stored. It visits one owner at a time, so its cost does not depend on the
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Final
 
 from attrs import define
@@ -49,6 +49,13 @@ _OWNERS_PER_READ: Final = 100
 NextOwners = Callable[[str, int], Awaitable[list[str]]]
 
 
+async def all_owners(next_owners: NextOwners) -> AsyncIterator[str]:
+    last = ""
+    while owners := await next_owners(last, _OWNERS_PER_READ):
+        for last in owners:
+            yield last
+
+
 @define
 class Migrator:
     """Only a server has a `directory`. `now` returns Unix seconds."""
@@ -79,10 +86,8 @@ class Migrator:
             return self._now() + _SERVERS_CHECK_S
         if version.scheduled < target:
             await migrations.advance(DataVersion(begun=target))
-            last = ""
-            while owners := await self._next_owners(last, _OWNERS_PER_READ):
-                for last in owners:
-                    await self._jobs.schedule(OWNER_MIGRATION, last)
+            async for owner in all_owners(self._next_owners):
+                await self._jobs.schedule(OWNER_MIGRATION, owner)
             await migrations.advance(DataVersion(scheduled=target))
         if left := await self._jobs.first_due(OWNER_MIGRATION, 1):
             now = self._now()
