@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
-from penncloud.services.leaving.released_names import TAG_NAMES
+from penncloud.services.leaving.legacy import TAG_NAMES
 from tests.web.team_case import TeamCase
 
 FORMER = "bob (former member)"

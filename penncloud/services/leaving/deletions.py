@@ -49,6 +49,7 @@ from penncloud.services.identity.rows import (
     Stage,
     is_reserved,
 )
+from penncloud.services.leaving.legacy import is_name_in_use
 from penncloud.store.table import (
     Conflict,
     SubOperation,
@@ -291,7 +292,11 @@ class Deletions:
         """Store a deletion, unless it exists."""
         starts = await self._row.read(_STARTS)
         earlier = await find_deletion(self._table, name)
-        if earlier and earlier.is_group == is_group and not await self._is_name_in_use(earlier):
+        if (
+            earlier
+            and earlier.is_group == is_group
+            and not await is_name_in_use(self._common, earlier)
+        ):
             if heir != earlier.heir and (heir or earlier.finished is None):
                 text = (
                     tr(
@@ -439,7 +444,7 @@ class Deletions:
         while (deletion := await find_deletion(self._table, name)) is not None:
             # Conflict: an administrator has cancelled the deletion or released the name.
             with contextlib.suppress(Conflict):
-                if await self._is_name_in_use(deletion):
+                if await is_name_in_use(self._common, deletion):
                     await self._remove(deletion)
                 elif deletion.stage != "deleted":
                     await self._pass_stage(deletion)
@@ -500,15 +505,6 @@ class Deletions:
         if account is not None:
             return account.is_leaving
         return await find_group(self._table, heir) is None or await is_reserved(self._table, heir)
-
-    async def _is_name_in_use(self, deletion: Deletion) -> bool:
-        """Return whether a server of version 0.3, which reserves no names, has given it to a new owner."""
-        account = await self._accounts.get(deletion.name)
-        if account is not None:
-            is_new = account.created != deletion.account_created or deletion.finished is not None
-            return is_new and not account.is_leaving
-        is_old_group = deletion.is_group and deletion.finished is None
-        return not is_old_group and await find_group(self._table, deletion.name) is not None
 
     # -- cells -----------------------------------------------------------------------------------------
 

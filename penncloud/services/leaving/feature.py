@@ -11,7 +11,7 @@ from penncloud.services.common import Common
 from penncloud.services.identity.rows import DELETION_ROW
 from penncloud.services.leaving.deletions import DELETION, Deletions
 from penncloud.services.leaving.exports import Exports
-from penncloud.services.leaving.released_names import TAG_NAMES, tag_released_names
+from penncloud.services.leaving.legacy import TAG_NAMES, tag_released_names
 
 
 class LeavingFeature(Feature):

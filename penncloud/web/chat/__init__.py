@@ -7,7 +7,6 @@ from penncloud.web.chat import (
     _api_channels,
     _api_messages,
     _attachments,
-    _board,
     _channels,
     _composing,
     _documents,
@@ -17,6 +16,7 @@ from penncloud.web.chat import (
     _timeline,
     _views,
     _webhooks,
+    legacy,
 )
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -28,7 +28,7 @@ def mount(app: Application, context: WebContext) -> None:
     _api_channels.admin_api.mount(app, context)
     _api_messages.api.mount(app, context)
     _attachments.mount(app, context)
-    _board.mount(app, context)
+    legacy.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
     _documents.mount(app, context)

@@ -14,6 +14,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.documents.access import Document, Visitor, open_by_id
 from penncloud.services.files.documents.following import follow
+from penncloud.services.files.documents.legacy import correct_charset
 from penncloud.services.files.documents.renewal import KEPT_S, delete_unused, renew
 from penncloud.services.files.documents.replica import Replica
 from penncloud.services.files.documents.rows import (
@@ -64,30 +65,14 @@ class Documents:
         return Document(document_id, visitor, author, address, folder, file, self.row(document_id))
 
     async def check_charset(self, document: Document[Read]) -> list[Reading]:
-        """Return the `doubtful_readings` of a document's file.
-
-        Version 0.5 guessed worse. If nobody has edited the document since, it gets a surely better reading.
-        """
-        head, file, environment = (
-            await document.row.get(HEAD),
-            document.file,
-            self.trees.environment,
-        )
+        """Return the `doubtful_readings` of a document's file."""
+        head, file = await document.row.get(HEAD), document.file
         if head is None or head.codec.startswith("utf-") or head.etag != file.etag:
             return []
         with suppress(NotEditable):
-            stored, codec = await read_text(self.trees.tree(head.owner), file), head.codec
-            if (
-                stored.codec != codec
-                and not head.position
-                and await environment.run_in_thread(stored.corrects, codec)
-            ):
-                cut = (await Replica.load(environment, self.row(document.id))).cut()
-                if cut.head == head and not cut.unsaved:
-                    _, own = await self.trees.tree(head.owner).find_id(head.file_id)
-                    await Saver(self.trees, cut).merge_step(own)
-                    codec = (await document.row.get(HEAD) or head).codec
-            return (await environment.run_in_thread(stored.read_as, codec))[1]
+            stored = await read_text(self.trees.tree(head.owner), file)
+            codec = await correct_charset(self.trees, self.row(document.id), head, stored)
+            return (await self.trees.environment.run_in_thread(stored.read_as, codec))[1]
         return []
 
     def row(self, document_id: str) -> Row:

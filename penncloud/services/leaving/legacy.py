@@ -1,7 +1,8 @@
-"""Gives tags to the names that servers of 0.5 and earlier have released, see `Identity`.
+"""The names of deleted owners that servers of earlier releases have released, or used again.
 
-These servers note a release only in the audit log. They also create owners without their tag, and drop it
-when they change one. So the job runs whenever a frontend starts, which includes the last one of an upgrade.
+A job gives tags to the names that servers of 0.5 and earlier have released, see `Identity`. These servers
+note a release only in the audit log. They also create owners without their tag, and drop it when they change
+one. So the job runs whenever a frontend starts, which includes the last one of an upgrade.
 """
 
 from __future__ import annotations
@@ -15,12 +16,14 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import TEXT
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import ACCOUNT, Account, is_valid_name
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import (
     DELETION_ROW,
     GROUP_ROW,
     GROUPS,
     TAGS,
     USER_ROWS,
+    Deletion,
     Group,
     group_version,
     next_owners,
@@ -71,3 +74,13 @@ async def _tag_owner(common: Common, name: str, tag: str) -> None:
     await USER_ROWS.open(common.table, name).update(ACCOUNT, tagged)
     await GROUP_ROW.open(common.table).update(GROUPS[name], tagged)
     await common.people.follow(name)
+
+
+async def is_name_in_use(common: Common, deletion: Deletion) -> bool:
+    """Return whether a server of version 0.3, which reserves no names, has given it to a new owner."""
+    account = await common.accounts.get(deletion.name)
+    if account is not None:
+        is_new = account.created != deletion.account_created or deletion.finished is not None
+        return is_new and not account.is_leaving
+    is_old_group = deletion.is_group and deletion.finished is None
+    return not is_old_group and await find_group(common.table, deletion.name) is not None
