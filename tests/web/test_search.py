@@ -8,7 +8,7 @@ from attrs import evolve
 
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.message.summary import summarize
-from penncloud.web.search import _pages
+from penncloud.web import search
 from tests.harness.chat import say
 from tests.harness.memory_table import READS
 from tests.web.api.case import PASSWORD, ApiCase
@@ -77,7 +77,7 @@ class PageTests(SearchCase):
             page = await self.page(html.unescape(following[1]))
             numbers += re.findall(r"Comet</mark> (\d+)", page)
             following = re.search(r'rel="next" href="([^"]*)"', page)
-        self.assertGreater(len(numbers), 2 * _pages._ON_PAGE)
+        self.assertGreater(len(numbers), 2 * search._ON_PAGE)
         self.assertEqual(numbers, [str(each) for each in range(number, 0, -1)])
 
     async def test_former_member_finds_no_mail_of_the_group(self):

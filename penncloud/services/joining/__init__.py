@@ -2,7 +2,7 @@
 
 - `sign_ups`: visitors create their own accounts.
 - `imports`: administrators invite a list. `people_lists` reads it, with `people_columns` and `standing`;
-  `plans` compares it with the accounts and `invited_addresses`. `user_list` writes such a list.
+  `plans` compares it with the accounts and earlier invitations. `user_list` writes such a list.
 - `recovery`: links for a first or a forgotten password.
 - `first_steps`: the checklists of new users and administrators.
 """

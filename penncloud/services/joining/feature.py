@@ -8,7 +8,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.common import Common
 from penncloud.services.joining.first_steps import FirstSteps
 from penncloud.services.joining.imports import Imports
-from penncloud.services.joining.invited_addresses import INVITED_ADDRESSES, InvitedAddresses
+from penncloud.services.joining.plans import INVITED_ADDRESSES, InvitedAddresses
 from penncloud.services.joining.recovery import Recovery
 from penncloud.services.joining.sign_ups import SignUps
 from penncloud.services.mail.feature import MailFeature

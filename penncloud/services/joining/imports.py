@@ -20,9 +20,8 @@ from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.identity.administration import reset_link
 from penncloud.services.identity.invitations import VALID_S
-from penncloud.services.joining.invited_addresses import InvitedAddresses
 from penncloud.services.joining.people_lists import BadList, read_people
-from penncloud.services.joining.plans import ImportedPerson, Planner
+from penncloud.services.joining.plans import ImportedPerson, InvitedAddresses, Planner
 from penncloud.services.joining.standing import Standing
 
 # So many changes take about 40 seconds, and the load balancer waits 120. The links in a lost response cannot

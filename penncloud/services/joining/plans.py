@@ -11,6 +11,8 @@ from typing import Final, Literal
 import msgspec
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.folding import fold
@@ -25,9 +27,15 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import BadProfile, check_full_name
 from penncloud.services.identity.user_names import user_name
-from penncloud.services.joining.invited_addresses import InvitedAddresses
 from penncloud.services.joining.people_lists import Listed, PeopleList, as_name
 from penncloud.services.joining.standing import Standing
+from penncloud.store.table import Table
+
+INVITED_ADDRESSES: Final = RowKind(
+    "invited-addresses", "The outside addresses at which imported users were invited."
+)
+_USERS: Final = INVITED_ADDRESSES.columns("address/ADDRESS", TEXT, "the username")
+_ADDRESSES: Final = INVITED_ADDRESSES.columns("user/NAME", TEXT, "the address")
 
 # People whose addresses begin alike become kim, kim2 and so on.
 _MAX_NUMBER: Final = 100
@@ -35,6 +43,36 @@ _MAX_STEM_CHARS: Final = 29
 _NO_ADMINISTRATOR: Final = tr(
     "an administrator in the list, but not here; see “penncloud user admin”"
 )
+
+
+class InvitedAddresses:
+    """The addresses at which administrators have invited users, by which a later list finds the same people.
+
+    Recovery addresses cannot serve for this: users change them, and anybody could enter that of a colleague
+    to be put into the colleague's groups. Every method raises Unavailable.
+    """
+
+    def __init__(self, table: Table) -> None:
+        self._row = INVITED_ADDRESSES.open(table)
+
+    async def user_at(self, address: str) -> str:
+        return await self._row.get(_USERS[comparable(address)], "")
+
+    async def address_of(self, name: str) -> str:
+        return await self._row.get(_ADDRESSES[name], "")
+
+    @retry_on_conflict
+    async def set(self, name: str, address: str) -> None:
+        """Replace the address of a user; "" removes it. An address stays with its first user."""
+        old = await self._row.read(_ADDRESSES[name])
+        if address == old.value_or(""):
+            return
+        operations = old.replace(address or None)
+        if old.value and await self.user_at(old.value) == name:
+            operations.append(_USERS[comparable(old.value)].delete())
+        if address and await self.user_at(address) in ("", name):
+            operations.append(_USERS[comparable(address)].put(name))
+        await self._row.mutate(operations)
 
 
 class ImportedPerson(msgspec.Struct):

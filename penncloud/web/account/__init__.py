@@ -8,9 +8,8 @@ from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.oidc.links import LinkRefused
 from penncloud.services.identity.oidc.provider import CALLBACK_PATH
 from penncloud.web.account import _groups
-from penncloud.web.account._first_steps import FirstStepPages
+from penncloud.web.account._first_steps import MAX_FILE_BYTES, FirstStepPages, OldMailPage
 from penncloud.web.account._oidc import ProviderPages
-from penncloud.web.account._old_mail import MAX_FILE_BYTES, OldMailPage
 from penncloud.web.account._pages import AccountPages
 from penncloud.web.account._recovery import RecoveryPages
 from penncloud.web.account._tokens import TokenPage

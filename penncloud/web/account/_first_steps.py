@@ -1,17 +1,123 @@
-"""Hides a checklist of the home page, and shows the page about phones to which one of its steps leads."""
+"""Hides a checklist of the home page, and shows the pages of its steps: phones, and bringing in old mail."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from functools import partial
+from tempfile import TemporaryFile
+from typing import IO, Final
 from urllib.parse import urlsplit
+
+from attrs import define, field
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.i18n import tr
+from penncloud.services.formats.archives import File
+from penncloud.services.formats.sources import PIECE_BYTES, Skipped, SourceError
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.first_steps import CHECKLISTS
+from penncloud.services.mail.imports.importer import Counts
+from penncloud.services.mail.imports.source import SourceFolder
+from penncloud.services.mail.imports.upload import UploadedMail
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import Pages
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import MultipartFormParser, PartBegins, PartData
 from penncloud.web.core.request import WebRequest
+
+# The import is part of the request, and a load balancer waits for two minutes.
+MAX_FILE_BYTES: Final = 250_000_000
+# In one process. Each has a temporary file.
+_MAX_IMPORTS: Final = 2
+_MAX_PROBLEMS: Final = 20
+_MAX_FIELD_BYTES: Final = 1000
+
+
+@define
+class _Report:
+    """Observes an import, and keeps its first problems."""
+
+    problems: list[Skipped] = field(factory=list)
+
+    def progress(self, folder: SourceFolder, counts: Counts, part: float) -> None:
+        pass
+
+    def finished(self, folder: SourceFolder, counts: Counts) -> None:
+        pass
+
+    def problem(self, skipped: Skipped) -> None:
+        if len(self.problems) < _MAX_PROBLEMS:
+            self.problems.append(skipped)
+
+
+class OldMailPage(Pages):
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._importing: set[str] = set()
+
+    def show(self, request: WebRequest, problem: str = "", **result: object) -> bytes:
+        values = {"counts": None, "problems": (), "folder": ""} | result
+        return self._context.page(
+            request, "account/old_mail.html", problem, 400, max_bytes=MAX_FILE_BYTES, **values
+        )
+
+    async def upload(self, request: WebRequest) -> bytes:
+        user = request.login.name
+        if user in self._importing or len(self._importing) >= _MAX_IMPORTS:
+            raise WebError(429, tr("Another import is running. Please try again in a few minutes."))
+        self._importing.add(user)
+        try:
+            with TemporaryFile() as spool:
+                return await self._import(request, *await self._receive(request, spool))
+        finally:
+            self._importing.remove(user)
+
+    async def _import(self, request: WebRequest, file: File, folder: str) -> bytes:
+        report = _Report()
+        importer = self._cloud.mail.importer(request.login.name, report)
+        try:
+            counts = await importer.run(UploadedMail(file, folder))
+        except SourceError as error:
+            return self.show(
+                request,
+                tr("“{name}” cannot be imported: {reason}.", name=file.name, reason=error),
+                folder=folder,
+            )
+        except QuotaExceeded as error:
+            problem = tr(
+                "{reason} Import the file again to add the remaining messages.",
+                reason=sentence(error),
+            )
+            return self.show(request, problem, folder=folder)
+        return self.show(request, counts=counts, problems=report.problems, folder=folder)
+
+    async def _receive(self, request: WebRequest, spool: IO[bytes]) -> tuple[File, str]:
+        """Return the file and the folder of the form. The CSRF token has to precede the file."""
+        parser = MultipartFormParser(request.getHeader("content-type") or "")
+        fields, part, name = {"csrf": b"", "folder": b""}, "", ""
+        async for piece in request.body:
+            for event in parser.feed(piece):
+                if isinstance(event, PartBegins):
+                    part = event.name
+                    if part == "file":
+                        token = fields["csrf"].decode(errors="replace")
+                        request.check_csrf(request.getHeader("x-csrf-token") or token)
+                        name = (event.filename or "")[-200:]
+                elif isinstance(event, PartData) and part == "file":
+                    await self._context.environment.run_in_thread(spool.write, event.data)
+                elif isinstance(event, PartData) and part in fields:
+                    fields[part] = (fields[part] + event.data)[:_MAX_FIELD_BYTES]
+        if not parser.is_complete or not name:
+            raise WebError(400, tr("Choose a file with mail."))
+        file = File(name, name, spool.tell(), None, partial(_pieces, spool))
+        return file, fields["folder"].decode(errors="replace")
+
+
+def _pieces(spool: IO[bytes]) -> Iterator[bytes]:
+    spool.seek(0)
+    while piece := spool.read(PIECE_BYTES):
+        yield piece
 
 
 class FirstStepPages(Pages):

@@ -14,11 +14,10 @@ from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.store.client.directory import NoSuchNode
-from penncloud.web.admin._add_machine import AddMachinePages
 from penncloud.web.admin._addresses import AddressPages
 from penncloud.web.admin._audit import AuditPages
 from penncloud.web.admin._backups import BackupPages
-from penncloud.web.admin._cluster import ClusterPages
+from penncloud.web.admin._cluster import AddMachinePages, ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
 from penncloud.web.admin._dns import DnsPages
 from penncloud.web.admin._graphs import HistoryPages

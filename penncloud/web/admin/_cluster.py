@@ -1,4 +1,4 @@
-"""Admin pages: servers, tablets, cells, and actions on servers.
+"""Admin pages: servers, tablets, cells, actions on servers, and adding a machine.
 
 Each action has a confirmation page that describes its effect. Destructive actions require to type the
 server's name. The pages work without scripts; `js/admin.js` updates the table of servers.
@@ -25,10 +25,15 @@ from penncloud.services.cluster.cell_browser import (
     decode_name,
     parse_prefix,
 )
+from penncloud.services.cluster.machine_invitations import (
+    MachineInvitations,
+    NewInvitation,
+    NotInvited,
+)
 from penncloud.store.client.directory import Worker
 from penncloud.store.coordinator.machines import by_machine
 from penncloud.store.table import InvalidRequest
-from penncloud.web.admin._layout import AdminPages
+from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -199,3 +204,47 @@ def _done(request: WebRequest) -> str:
         "enable": tr("Enabled {server}.", server=server),
         "disable": tr("Disabled {server}.", server=server),
     }.get(request.query.text("done", ""), "")
+
+
+class AddMachinePages(AdminPages):
+    """Invites a machine, and shows the command to run there."""
+
+    tab = "servers"
+    done = {"revoke": tr("Invitation revoked.")}
+
+    @property
+    def _invitations(self) -> MachineInvitations:
+        context = self._context
+        return MachineInvitations(context.environment, context.directory, self._cloud.audit)
+
+    async def show(
+        self, request: WebRequest, problem: str = "", made: NewInvitation | None = None
+    ) -> bytes:
+        try:
+            found, obstacle = await self._invitations.list(), ""
+        except NotInvited as error:
+            found, obstacle = None, without_backticks(error)
+        return self._page(
+            request,
+            "add_machine",
+            problem,
+            problem_status=409,
+            found=found,
+            obstacle=obstacle,
+            made=made,
+        )
+
+    async def invite(self, request: WebRequest) -> bytes:
+        password = request.form().text("password", "")
+        try:
+            made = await self._invitations.create(request.login.name, password=password)
+        except NotInvited as error:
+            return await self.show(request, without_backticks(error))
+        return await self.show(request, made=made)
+
+    async def revoke(self, request: WebRequest) -> bytes:
+        try:
+            await self._invitations.revoke(request.login.name, request.form().text("id"))
+        except NotInvited as error:
+            return await self.show(request, without_backticks(error))
+        return see_other(request, "/admin/add-machine?done=revoke")

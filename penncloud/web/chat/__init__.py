@@ -9,7 +9,6 @@ from penncloud.web.chat import (
     _attachments,
     _channels,
     _composing,
-    _documents,
     _live,
     _posting,
     _previews,
@@ -31,7 +30,6 @@ def mount(app: Application, context: WebContext) -> None:
     legacy.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
-    _documents.mount(app, context)
     _posting.mount(app, context)
     _previews.mount(app, context)
     _views.mount(app, context)

@@ -5,17 +5,20 @@ from __future__ import annotations
 import msgspec
 
 from penncloud.platform.i18n import message_of
-from penncloud.services.base.rights import Read
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
 from penncloud.services.chat.posting.attachments import NoSuchAttachment
 from penncloud.services.chat.posting.flood import TooManyMessages
+from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.web.chat._frame import channel_page, channel_values
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.chat._frame import channel_page, channel_values, frame_values
 from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import rendered_for_author
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
 
@@ -126,6 +129,31 @@ class _Posting(ChatPages):
         return json_response(request, {"url": target.channel.url(message.id)})
 
 
+class _NewDocument(ChatPages):
+    """The page that creates a document and posts its link."""
+
+    async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:
+        access = await (await self._open(request, name)).require(Edit)
+        return self._context.page(
+            request,
+            "chat/new_document.html",
+            problem=problem,
+            entered=request.form().text("title", "") if problem else "",
+            request_id=self._context.environment.entropy(16).hex(),
+            **await frame_values(self._context, request, access) | {"is_place": False},
+        )
+
+    async def create(self, request: WebRequest, name: str) -> bytes:
+        access, form = await self._open(request, name), request.form()
+        try:
+            document = await self._cloud.chat.documents.create(
+                access, form.text("title", ""), form.text("id")
+            )
+        except (CannotCreateDocument, QuotaExceeded) as error:
+            return await self.show(request, name, sentence(error))
+        return see_other(request, document.path)
+
+
 def mount(app: Application, context: WebContext) -> None:
     pages = _Posting(context)
     app.route("/chat/c/<name>/messages", methods=["POST"], errors=ERRORS)(pages.post)
@@ -137,3 +165,6 @@ def mount(app: Application, context: WebContext) -> None:
     app.route(f"{message}/pin", methods=["POST"], errors=ERRORS)(pages.pin)
     refusals = {**ERRORS, NoSuchAccount: 404, NoSuchAttachment: 404}
     app.route(f"{message}/forward", methods=["POST"], errors=refusals)(pages.forward)
+    document = _NewDocument(context)
+    app.route("/chat/c/<name>/document", errors=ERRORS)(document.show)
+    app.route("/chat/c/<name>/document", methods=["POST"], errors=ERRORS)(document.create)

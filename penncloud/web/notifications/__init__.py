@@ -1,14 +1,60 @@
-"""Notifications: the list, the settings, and the topic from which every page has its counts."""
+"""Notifications: the list, the settings, their endpoints, and the topic with the counts of every page."""
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.notifications.choices import BadSettings, SettingsChange
+from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.services.notifications.public_forms import (
+    NotificationList,
+    NotificationSettings,
+    public_list,
+    public_settings,
+)
+from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.notifications._api import api
+from penncloud.web.core.endpoints import Body, Name, Refusal
 from penncloud.web.notifications._live import NewsTopic
 from penncloud.web.notifications._pages import NotificationPages, list_values
 
 __all__ = ["list_values", "mount"]
+
+api = Endpoints("notifications")
+
+
+class ReadNotifications(Body, frozen=True):
+    """Without `keys`, all notifications are cleared. Unknown keys are ignored."""
+
+    keys: Annotated[list[Name], Meta(max_length=1000)] | UnsetType = UNSET
+
+
+@api.route("GET", "/notifications")
+async def list_notifications(call: Call) -> NotificationList:
+    """List what is new for you, the newest first."""
+    return public_list(await call.cloud.notifications.news(call.user))
+
+
+@api.route("POST", "/notifications/read")
+async def read_notifications(call: Call, body: ReadNotifications) -> None:
+    """Clear notifications on all your devices. Their mails and messages stay unread."""
+    await call.cloud.notifications.mark_read(call.user, None if body.keys is UNSET else body.keys)
+
+
+@api.route("GET", "/notifications/settings")
+async def get_notification_settings(call: Call) -> NotificationSettings:
+    """Show your choices about notifications."""
+    return public_settings(await call.cloud.feature(NotificationsFeature).choices.get(call.user))
+
+
+@api.route("PATCH", "/notifications/settings", Refusal(409, "bad_settings", BadSettings))
+async def change_notification_settings(call: Call, body: SettingsChange) -> NotificationSettings:
+    """Change your choices about notifications. Missing fields stay as they are."""
+    choices = call.cloud.feature(NotificationsFeature).choices
+    return public_settings(await choices.change(call.user, body))
 
 
 def mount(app: Application, context: WebContext) -> None:

@@ -1,16 +1,88 @@
-"""The search in all features: `_pages` has its page and the suggestions, and `_api` its endpoint."""
+"""The search in all features: its page, the suggestions below the search field, and its endpoint."""
 
 from __future__ import annotations
 
-from penncloud.services.base.text_index.query import BadQuery
+from typing import Annotated, Any, Final
+
+from attrs import evolve
+from msgspec import Meta
+
+from penncloud.platform.i18n import message_of, translate
+from penncloud.services.base.search import MAX_RESULTS, Report, report
+from penncloud.services.base.text_index.highlights import highlight
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
+from penncloud.web.core.api import ANY_SCOPE, Call, Endpoints
 from penncloud.web.core.application import Application
-from penncloud.web.core.context import WebContext
-from penncloud.web.search import _api
-from penncloud.web.search._pages import SearchPages
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.endpoints import Refusal
+from penncloud.web.core.request import WebRequest
+
+# Results of each kind.
+_SUGGESTED: Final = 4
+_ON_OVERVIEW: Final = 8
+_ON_PAGE: Final = 50
+
+api = Endpoints(ANY_SCOPE)
+
+
+class SearchPages(Pages):
+    async def page(self, request: WebRequest) -> bytes:
+        """Return some results of each kind, or a page of one `kind`."""
+        kind, after = request.query.text("kind", ""), request.query.text("after", "")
+        kinds = self._cloud.search.kinds()
+        values = await self._find(request, _ON_PAGE if kind else _ON_OVERVIEW, kind, after)
+        return self._context.page(
+            request, "search/results.html", kinds=kinds, kind=kind, after=after, **values
+        )
+
+    async def suggestions(self, request: WebRequest) -> bytes:
+        """Return a part of a page with a few results of each kind, those of the feature `first` on top."""
+        values = await self._find(request, _SUGGESTED)
+        first, features = request.query.text("first", ""), self._cloud.search.kinds()
+        values["sections"].sort(key=lambda each: features[each.kind].name != first)
+        return self._context.page(request, "search/suggestions.html", **values)
+
+    async def _find(
+        self, request: WebRequest, limit: int, kind: str = "", after: str = ""
+    ) -> dict[str, Any]:
+        text = request.query.text("q", "")
+        try:
+            query, notes = evolve(parse_search(text), is_for_page=True), []
+        except BadQuery as error:
+            query, notes = parse_search(""), [message_of(error)]
+        sections = await self._cloud.search.find(
+            request.login.name, query, limit, kind=kind, after=after
+        )
+        return {
+            "query": text,
+            "sections": [each for each in sections if each.found.results or each.found.has_more],
+            "notes": [*notes, *dict.fromkeys(x.found.note for x in sections if x.found.note)],
+            "has_failed": bool(notes) or any(each.has_failed for each in sections),
+            "highlight": lambda shown: highlight(translate(shown), query),
+        }
+
+
+@api.route("GET", "/search", Refusal(409, "bad_query", BadQuery))
+async def search(
+    call: Call,
+    q: Annotated[str, Meta(max_length=MAX_CHARS)] = "",
+    kind: Annotated[str, Meta(max_length=100, description="only results of this kind")] = "",
+    limit: Annotated[int, Meta(ge=1, le=MAX_RESULTS, description="most results of a kind")] = 20,
+    cursor: Annotated[str, Meta(max_length=1000, description="`next_cursor` of `kind`")] = "",
+) -> Report:
+    """Search in all features for which the token has the scope.
+
+    People and groups need the scope `account`. If a feature is slow or unavailable, the others still answer,
+    and its entry in `kinds` says so.
+    """
+    sections = await call.cloud.search.find(
+        call.user, parse_search(q), limit, kind=kind, after=cursor, scopes=call.rights.scopes
+    )
+    return report(sections)
 
 
 def mount(app: Application, context: WebContext) -> None:
     pages = SearchPages(context)
     app.route("/search", errors={BadQuery: 404})(pages.page)
     app.route("/search/suggestions")(pages.suggestions)
-    _api.api.mount(app, context)
+    api.mount(app, context)

@@ -13,5 +13,5 @@ process can append to the log and write the file. See docs/decisions/documents.m
 - `relative_paths`, `pasted_pictures`: the files that a text names
 - `access`: who may read and edit
 - `rooms`, `room`, `participants`, `presence`, `messages`: the open editors of a process
-- `save_times`, `time_shares`: when a room writes the file, and whose updates have to wait
+- `legacy`: documents of earlier releases
 """

@@ -1,26 +1,41 @@
-"""The open editors of a document in one process, and the checks of their rights."""
+"""The open editors of a document in one process, the checks of their rights, and their shares of time."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Final, Protocol
 
 from attrs import define
 from twisted.internet.defer import Deferred
 
+from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
-from penncloud.services.files.documents.access import Document, FileState, Guest, read_file_state
+from penncloud.services.files.documents.access import (
+    Document,
+    FileState,
+    Guest,
+    Visitor,
+    read_file_state,
+)
 from penncloud.services.files.documents.messages import Hello, Person, Status, Update
 from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.documents.shared_text import TextSpoiled
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.logins.login_watches import WatchedLogin
+
+_SHARE: Final = 0.2
+_BURST_S: Final = 0.25
+# A spoiled text has to be loaded again.
+_RELOAD_S: Final = 1.0
+_LONGEST_WAIT_S: Final = 30.0
+_MAX_VISITORS: Final = 5000
 
 # Some changes leave the stamp as it is: a session expires, or a user removes a share from the own files.
 RECHECK_S: Final = 30.0
@@ -143,3 +158,35 @@ class Participants:
 
 def _access(document: Document[Read]) -> Hashable:
     return document.address, document.file.folder, document.file.name, document.can_edit
+
+
+class TimeShares:
+    """Limits the time that the updates of one user or link take in all rooms of a process.
+
+    Each visitor has a leaky bucket. `seconds` is the reactor's clock.
+    """
+
+    def __init__(self, seconds: Callable[[], float]) -> None:
+        self._seconds = seconds
+        self._busy: set[Visitor] = set()
+        self._next_s: Cache[Visitor, float] = Cache("document_rates", _MAX_VISITORS * ENTRY_BYTES)
+
+    def must_wait(self, visitor: Visitor) -> bool:
+        return visitor in self._busy or (self._next_s.get(visitor) or 0.0) > self._seconds()
+
+    @contextmanager
+    def spending(self, visitor: Visitor, free_s: float) -> Iterator[None]:
+        """Count the time that an update takes beyond `free_s`."""
+        began_s, extra_s = self._seconds(), 0.0
+        self._busy.add(visitor)
+        try:
+            yield
+        except TextSpoiled:
+            extra_s = _RELOAD_S
+            raise
+        finally:
+            self._busy.remove(visitor)
+            now_s = self._seconds()
+            spent_s = max(0.0, now_s - began_s - free_s) + extra_s
+            next_s = max(self._next_s.get(visitor) or 0.0, began_s - _BURST_S / _SHARE)
+            self._next_s.put(visitor, min(next_s + spent_s / _SHARE, now_s + _LONGEST_WAIT_S))

@@ -26,16 +26,14 @@ from penncloud.services.files.documents import messages
 from penncloud.services.files.documents.access import watched_rows
 from penncloud.services.files.documents.late_edits import LateEdits
 from penncloud.services.files.documents.messages import Person, Update, encode
-from penncloud.services.files.documents.participants import Participant, Participants
+from penncloud.services.files.documents.participants import Participant, Participants, TimeShares
 from penncloud.services.files.documents.presence import MAX_PROCESSES, PRESENT, Presence
 from penncloud.services.files.documents.renewal import renew
 from penncloud.services.files.documents.replica import Cut, NoSuchDocument, Replica
 from penncloud.services.files.documents.rows import COMMENT_CHANGES, SAVING, Change
-from penncloud.services.files.documents.save_times import SaveTimes
-from penncloud.services.files.documents.saving import Saver
+from penncloud.services.files.documents.saving import Saver, SaveTimes
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.shared_text import TextSpoiled
-from penncloud.services.files.documents.time_shares import TimeShares
 from penncloud.services.files.documents.updates import BadUpdate
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
 from penncloud.store.table import Conflict

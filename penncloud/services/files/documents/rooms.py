@@ -13,10 +13,9 @@ from twisted.logger import Logger
 from penncloud.platform.i18n import tr
 from penncloud.services.base.records import RowCache
 from penncloud.services.files.documents.access import Visitor
-from penncloud.services.files.documents.participants import Participant, Participants
+from penncloud.services.files.documents.participants import Participant, Participants, TimeShares
 from penncloud.services.files.documents.room import Room
 from penncloud.services.files.documents.service import Documents
-from penncloud.services.files.documents.time_shares import TimeShares
 from penncloud.services.files.tree.entries import FilesError
 
 MAX_ROOMS: Final = 500

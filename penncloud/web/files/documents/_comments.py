@@ -32,7 +32,7 @@ from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import with_error_responses
-from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 _URL: Final = f"{DOCUMENT_URL}/comments"
 _MAX_BODY_BYTES: Final = 64 * 1024

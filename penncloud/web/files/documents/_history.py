@@ -7,7 +7,7 @@ from typing import Final
 
 from penncloud.services.base.records import Identity, name_of
 from penncloud.services.base.rights import Edit
-from penncloud.services.files.documents.history.passages import fold
+from penncloud.services.files.documents.history.replay import fold
 from penncloud.services.files.documents.history.rows import State
 from penncloud.services.files.documents.history_reading import History
 from penncloud.web.core.application import Application
@@ -15,7 +15,7 @@ from penncloud.web.core.context import Pages
 from penncloud.web.core.rendering import tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import with_error_responses
-from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 _TONES: Final = range(8)  # the results of `tone`
 

@@ -23,7 +23,7 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import url_of, viewer_kind
-from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 
 class Neighbours(Pages):

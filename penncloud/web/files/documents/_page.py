@@ -1,11 +1,15 @@
-"""The page of the editor."""
+"""Opens a document for a user or a guest: for the page of the editor, and for its later requests.
+
+A guest's requests have `link=TOKEN&guest=NAME` in their query.
+"""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
-from penncloud.platform.i18n import Size
+from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.rights import Read
+from penncloud.services.cloud import Cloud
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Guest, User
 from penncloud.services.files.home.addresses import Address
@@ -13,11 +17,37 @@ from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Note
 from penncloud.services.files.shares.links import OpenLink
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry
+from penncloud.services.identity.profiles import BadProfile, check_full_name
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from penncloud.web.files._entries import url_of
+from penncloud.web.files._link_cookies import is_unlocked
+
+# The routes below it have `access="public"`.
+DOCUMENT_URL: Final = "/file/document/<document_id>"
+
+
+async def open_document(cloud: Cloud, request: WebRequest, document_id: str) -> Document[Read]:
+    """Raises WebError, FilesError."""
+    if token := request.query.text("link", ""):
+        return await cloud.documents.open(await _guest(cloud, request, token), document_id)
+    session = request.session
+    # A page names its user, because somebody else may have logged in since it was opened.
+    if session is None or request.query.text("user", session.name) != session.name:
+        raise WebError(401, tr("You are logged out. Log in again in another tab to go on."))
+    return await cloud.documents.open(User(session.name), document_id)
+
+
+async def _guest(cloud: Cloud, request: WebRequest, token: str) -> Guest:
+    link = (await cloud.files.open_link(token)).link
+    if not await is_unlocked(cloud, request, link):
+        raise WebError(403, tr("Reload the page, and enter the password of the link."))
+    try:
+        return Guest(token, link.password_hash, check_full_name(request.query.text("guest", "")))
+    except BadProfile as error:
+        raise WebError(422, sentence(error)) from error
 
 
 async def user_editor(

@@ -31,7 +31,7 @@ from penncloud.web.core.events import PULSE_S
 from penncloud.web.core.rendering import tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.websocket import TextSocket
-from penncloud.web.files.documents._visitors import DOCUMENT_URL, open_document
+from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 MAX_SOCKETS: Final = 2000
 HELLO_S: Final = 15.0

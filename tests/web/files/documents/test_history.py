@@ -8,8 +8,7 @@ from random import Random
 
 from penncloud.services.files.documents.history import recording
 from penncloud.services.files.documents.history.rows import INDEX, PARTS
-from penncloud.services.files.documents.history.states import PAUSE_S
-from penncloud.services.files.documents.history.thinning import MAX_STATES, MIN_BYTES
+from penncloud.services.files.documents.history.states import MAX_STATES, MIN_BYTES, PAUSE_S
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.web.core.rendering import tone
 from tests.web.files.documents.case import PASSWORD, DocumentCase

@@ -8,7 +8,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents import shared_text
 from penncloud.services.files.documents.participants import RECHECK_S
-from penncloud.services.files.documents.save_times import INTERVAL_S
+from penncloud.services.files.documents.saving import INTERVAL_S
 from penncloud.services.files.documents.shared_text import SharedText, TextSpoiled
 from penncloud.services.files.documents.updates import MAX_INSERTIONS
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES

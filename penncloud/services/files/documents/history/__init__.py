@@ -2,8 +2,8 @@
 
 A save only stores its updates with their authors. They are replayed when somebody looks at a state.
 
-- `states`, `thinning`: where a new state begins, and which old ones are dropped
+- `states`: where a new state begins, and which old ones are dropped
 - `recording`: what a save adds to its mutation
-- `replay`, `passages`: the insertions and deletions of a state, and how they are folded
+- `replay`: the insertions and deletions of a state, and how they are folded
 - `rows`: what is stored
 """

@@ -19,8 +19,11 @@ from penncloud.services.files.documents.history.rows import (
     Index,
     Segment,
 )
-from penncloud.services.files.documents.history.states import with_edits, with_outside_change
-from penncloud.services.files.documents.history.thinning import superfluous_segments
+from penncloud.services.files.documents.history.states import (
+    superfluous_segments,
+    with_edits,
+    with_outside_change,
+)
 from penncloud.services.files.documents.replica import Cut
 from penncloud.services.files.documents.rows import Change, read_parts, split_parts
 from penncloud.store.table import AppendCell, PutCell, SubOperation
