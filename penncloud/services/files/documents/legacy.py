@@ -11,7 +11,7 @@ from penncloud.services.files.home.trees import Trees
 
 
 async def correct_charset(trees: Trees, row: Row, head: Head, stored: StoredText) -> str:
-    """Give a document that nobody has edited a surely better reading of its file. Return its codec."""
+    """Read an unedited document again if another charset is surely better. Return its codec."""
     if (
         stored.codec != head.codec
         and not head.position
