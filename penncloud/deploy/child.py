@@ -20,26 +20,26 @@ from typing import Any, Final
 from twisted.logger import ILogObserver
 from twisted.python.logfile import LogFile
 from twisted.python.usage import UsageError
-from twisted.scripts._twistd_unix import ServerOptions
-from twisted.scripts.twistd import runApp
+from twisted.scripts.twistd import ServerOptions, runApp  # type: ignore[attr-defined]
 
 from penncloud.platform.file_owners import give_to_owner
 from penncloud.platform.json_log import JsonLog
 from penncloud.platform.process import end_with_parent
 from penncloud.platform.text_log import text_log
+from penncloud.platform.twisted_internals import LogFileHook
 
 LOG_BYTES: Final = 8 * 1024 * 1024
 # Number of older log files.
 LOG_FILES: Final = 4
 
 
-class _OwnLogFile(LogFile):
-    def _openFile(self) -> None:
+class _OwnLogFile(LogFileHook, LogFile):
+    def open_file(self) -> None:
         path = Path(self.path)
         is_foreign_link = os.geteuid() == 0 and path.is_symlink() and path.lstat().st_uid != 0
         if is_foreign_link or (path.exists() and not os.access(path, os.W_OK, effective_ids=True)):
             path.replace(f"{path}.other-user")
-        super()._openFile()
+        super().open_file()
         give_to_owner(path)
 
 

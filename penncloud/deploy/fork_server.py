@@ -26,7 +26,7 @@ from types import ModuleType
 from typing import Final
 
 from OpenSSL import SSL
-from twisted.scripts._twistd_unix import ServerOptions
+from twisted.scripts.twistd import ServerOptions  # type: ignore[attr-defined]
 
 import penncloud
 from penncloud.deploy.processes import CHANNEL_FD
