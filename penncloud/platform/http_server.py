@@ -44,7 +44,7 @@ class ClientRequest(Request):
     for each part, and `requestReceived`.
     """
 
-    channel: ClientChannel
+    channel: ClientChannel  # type: ignore[assignment]
     # Whether the connection has changed to another protocol.
     is_upgraded = False
     # Whether the client has closed the connection.
