@@ -265,14 +265,6 @@ class Grants:
             return Access()
         return Access(member_right(group, user), grants)
 
-    async def rights(
-        self, feature: str, items: Mapping[str, Sequence[str]], user: str
-    ) -> dict[tuple[str, str], Right]:
-        """Return the rights of `accesses`."""
-        return {
-            key: each.right for key, each in (await self.accesses(feature, items, user)).items()
-        }
-
     async def accesses(
         self, feature: str, items: Mapping[str, Sequence[str]], user: str
     ) -> dict[tuple[str, str], Access]:

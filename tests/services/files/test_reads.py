@@ -82,7 +82,8 @@ class RootEtagTests(FilesCase):
                 singly = {
                     (owner, i): self.run_now(grants.right("files", owner, i, user)) for i in items
                 }
-                self.assertEqual(self.run_now(grants.rights("files", {owner: items}, user)), singly)
+                found = self.run_now(grants.accesses("files", {owner: items}, user))
+                self.assertEqual({key: each.right for key, each in found.items()}, singly)
 
 
 class ManyOwnersEtagTests(RootEtagTests):

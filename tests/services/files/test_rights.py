@@ -138,8 +138,8 @@ class EndedRightTests(SharedFilesCase):
         folder = (await self.bob.teams.get("lab")).place.shared
         await self.change_lab_without_cleanup(has_folder=False)
         await self.refuses(NoSuchEntry, self.bob.teams.get("lab"))
-        rights = await self.cloud.grants.rights("files", {"lab": [folder]}, "bob")
-        self.assertEqual(rights, {("lab", folder): Right.NONE})
+        rights = await self.cloud.grants.accesses("files", {"lab": [folder]}, "bob")
+        self.assertEqual({key: x.right for key, x in rights.items()}, {("lab", folder): Right.NONE})
 
     async def test_file_that_was_put_aside_does_not_return_when_its_share_has_ended(self):
         await self.shares.share(self.plan, "bob", can_edit=True)

@@ -68,8 +68,8 @@ class GrantTests(OwnersCase):
         self.run_now(self.groups.update("lab", readers=["carl"]))
         for user, right in ("bob", Right.EDIT), ("carl", Right.READ), ("dora", Right.NONE):
             self.assertEqual(self.right(user, owner="lab"), right)
-            rights = self.run_now(self.grants.rights("notes", {"lab": ["a"]}, user))
-            self.assertEqual(rights, {("lab", "a"): right})
+            rights = self.run_now(self.grants.accesses("notes", {"lab": ["a"]}, user))
+            self.assertEqual({key: x.right for key, x in rights.items()}, {("lab", "a"): right})
 
     def test_grant_applies_to_one_user_item_and_feature(self):
         self.assertTrue(self.give("bob"))
