@@ -12,7 +12,6 @@ from typing import Any, Final, cast
 import msgspec
 from jinja2 import Environment as Templates
 from jinja2 import FunctionLoader, StrictUndefined
-from jinja2.runtime import Context
 from markupsafe import Markup
 
 from penncloud.platform.cache import Cache, memoized
@@ -21,6 +20,7 @@ from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.formats import date_text, number_text
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_message, local_text
+from penncloud.web.core.jinja2_internals import DirectContext
 from penncloud.web.core.languages import catalogue_url, translate_message
 from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.core.translations import ConstantTexts, tr, trc, trn
@@ -54,20 +54,8 @@ def _known_bytes(argument: object) -> int:
     return len(argument) if isinstance(argument, bytes) else getattr(argument, "memory_bytes", 0)
 
 
-class _Context(Context):
-    def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Call a function or macro. Jinja's search for `pass_context` takes longer than most of them.
-
-        So only filters can have that decorator and its relatives.
-        """
-        if kwargs:
-            kwargs.pop("_block_vars", None)
-            kwargs.pop("_loop_vars", None)
-        return function(*args, **kwargs)
-
-
 class _Templates(Templates):
-    context_class = _Context
+    context_class = DirectContext
     language = ENGLISH
 
     def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
