@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -10,9 +11,12 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
-from penncloud.services.base.rights import Read
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.documents.access import Document, Visitor, open_by_id
+from penncloud.services.files.documents.comments.people import readers_among
+from penncloud.services.files.documents.comments.rows import Author
+from penncloud.services.files.documents.comments.threads import Commenter
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.legacy import correct_charset
 from penncloud.services.files.documents.renewal import KEPT_S, delete_unused, renew
@@ -74,6 +78,12 @@ class Documents:
             codec = await correct_charset(self.trees, self.row(document.id), head, stored)
             return (await self.trees.environment.run_in_thread(stored.read_as, codec))[1]
         return []
+
+    def commenter(self, document: Document[Edit], author: Author) -> Commenter:
+        return Commenter(self.trees, document, author)
+
+    async def readers_among(self, document: Document[Read], users: Iterable[str]) -> list[str]:
+        return await readers_among(self.trees, document.address, users)
 
     def row(self, document_id: str) -> Row:
         return DOCUMENT_ROWS.open(self.trees.table, document_id)

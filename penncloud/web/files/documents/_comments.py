@@ -13,12 +13,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.long_work import paced
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
-from penncloud.services.files.documents.comments.people import (
-    MENTION,
-    author_of,
-    present_users,
-    readers_among,
-)
+from penncloud.services.files.documents.comments.people import MENTION, author_of, present_users
 from penncloud.services.files.documents.comments.rows import Author, Thread
 from penncloud.services.files.documents.comments.threads import (
     Commenter,
@@ -100,8 +95,7 @@ class CommentRoutes(Pages):
             raise WebError(403, tr("Guests cannot search for people."))
         typed = unicodedata.normalize("NFKC", request.query.text("q", ""))
         people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
-        names = [each.name for each in people]
-        readers = await readers_among(self._cloud.documents.trees, document.address, names)
+        readers = await self._cloud.documents.readers_among(document, [x.name for x in people])
         people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))
         return self._context.page(
             request, "files/document-comments-people.html", people=people, readers=readers
@@ -134,7 +128,7 @@ class CommentRoutes(Pages):
 
     async def _commenter(self, request: WebRequest, document_id: str) -> Commenter:
         document, author = await self._open(request, document_id)
-        return Commenter(self._cloud.documents.trees, document.require(Edit), author)
+        return self._cloud.documents.commenter(document.require(Edit), author)
 
     async def _people(self, threads: list[Thread], *, with_photos: bool) -> dict[Author, Person]:
         """Return the profiles of the authors whose accounts still exist."""
