@@ -31,7 +31,7 @@ _MEASURE_S: Final = 0.25
 
 
 class Task(NamedTuple):
-    """What a child runs. One that is kept can have a `Scratch` as its working directory."""
+    """The function that a child runs. A kept child can have a `Scratch` as its working directory."""
 
     run: Callable[[], None]
     needs_scratch: bool = False
