@@ -13,8 +13,9 @@ this happens before the main loop computes its next timeout, so new timers are r
 Twisted also calls `callWithLogger` for each event, which creates a logging context. This reactor
 uses one context for all events of an iteration and replaces its content.
 
-Twisted wakes up for timers that were cancelled or postponed. This reactor sleeps until one is due.
-Calls without a delay stay out of the heap of timers, where each would be compared with many others.
+With Twisted's reactor, a read in the cluster of `bench.kv` takes the storage servers 1.3 times the processor
+time with one client, and 1.6 times with 64. Without our `doPoll` alone it takes 1.2 times, and without
+`send_small` 1.1 times.
 
 Twisted's own reactor tests pass with it (see `tests/platform`).
 """
@@ -23,29 +24,23 @@ from __future__ import annotations
 
 import errno
 import sys
-from collections import deque
-from collections.abc import Callable
-from heapq import heappop, heapreplace
-from select import EPOLLIN
+from select import EPOLLIN, EPOLLOUT
 from typing import Any, Final
 
-from twisted.internet.base import DelayedCall
 from twisted.internet.epollreactor import EPollReactor
 from twisted.internet.tcp import Client, Connection, Port, Server
-from twisted.logger import Logger
 from twisted.python import context, log
+
+from penncloud.platform.twisted_internals import EPollState, send_small
 
 # Key of `twisted.python.log` in its context.
 _LOG_CONTEXT: Final[Any] = log.ILogContext
 # Twisted's own TCP connections. Subclasses may write in another way.
 _PLAIN: Final = frozenset((Client, Server))
 _SOCKETS: Final = (Connection, Port)
-# Up to this size, data usually fits into the buffer of a socket.
-_SMALL_BYTES: Final = 16 * 1024
-_CALL_FAILURES: Final = Logger().failureHandler("while handling timed call")
 
 
-class PromptReactor(EPollReactor):
+class PromptReactor(EPollState, EPollReactor):
     def __init__(self) -> None:
         # Connections that will be written next, in the order of their requests, and those being
         # written now.
@@ -55,30 +50,12 @@ class PromptReactor(EPollReactor):
         self._writing: Any = None
         # The last poll found no event.
         self.is_idle = True
-        self._soon: deque[DelayedCall] = deque()
-        self._due_count = 0
         super().__init__()
-
-    def callLater(
-        self, delay: float, callable: Callable[..., Any], *args: object, **kw: object
-    ) -> DelayedCall:
-        call = super().callLater(delay, callable, *args, **kw)
-        if not delay:
-            self._soon.append(self._newTimedCalls.pop())
-        return call
-
-    def _insertNewDelayedCalls(self) -> None:
-        # Twisted does this before it runs timers. What these add waits until events were handled.
-        self._due_count = len(self._soon)
-        super()._insertNewDelayedCalls()
-
-    def getDelayedCalls(self) -> Any:
-        return [*super().getDelayedCalls(), *(call for call in self._soon if call.active())]
 
     def addWriter(self, writer: Any) -> None:
         # A connecting socket becomes writable when it is connected, so it has to wait for epoll.
         if isinstance(writer, Connection) and writer.connected:
-            if writer.fileno() not in self._writes:
+            if writer.fileno() not in self.polled_writers:
                 self._pending[writer] = None
         else:
             super().addWriter(writer)
@@ -105,43 +82,21 @@ class PromptReactor(EPollReactor):
 
     def runUntilCurrent(self) -> None:
         super().runUntilCurrent()
-        for _ in range(self._due_count):
-            call = self._soon.popleft()
-            if call.cancelled or call.delayed_time > 0:
-                self._newTimedCalls.append(call)
-            else:
-                with _CALL_FAILURES:
-                    call.called = 1
-                    call.func(*call.args, **call.kw)
         if self._pending:
             self._write_pending()
-        if self._justStopped:
+        if self.has_just_stopped:
             # Run the shutdown triggers before the main loop waits for events.
             super().runUntilCurrent()
 
-    def timeout(self) -> float | None:
-        if self._soon:
-            return 0
-        self._insertNewDelayedCalls()
-        timers = self._pendingTimedCalls
-        while timers and (timers[0].cancelled or timers[0].delayed_time > 0):
-            if timers[0].cancelled:
-                heappop(timers)
-                self._cancellations -= 1
-            else:
-                timers[0].activate_delay()
-                heapreplace(timers, timers[0])
-        return super().timeout()
-
     def doPoll(self, timeout: float | None) -> None:
         try:
-            events = self._poller.poll(-1 if timeout is None else timeout, len(self._selectables))
+            events = self.poller.poll(-1 if timeout is None else timeout, len(self.selectables))
         except OSError as error:
             if error.errno == errno.EINTR:
                 return
             raise
         self.is_idle = not events
-        selectables = self._selectables
+        selectables = self.selectables
         contexts = context.theContextTracker.currentContext().contexts
         contexts.append({})
         try:
@@ -154,7 +109,7 @@ class PromptReactor(EPollReactor):
                     # Each finished sync of a disk wakes the reactor.
                     self._handle_event(selectable, fd, event)
                 elif selectable is not None:
-                    log.callWithLogger(selectable, self._doReadOrWrite, selectable, fd, event)
+                    log.callWithLogger(selectable, self.read_or_write, selectable, fd, event)
         finally:
             contexts.pop()
         if self._pending:
@@ -165,16 +120,16 @@ class PromptReactor(EPollReactor):
     def _handle_event(self, connection: Any, fd: int, event: int) -> None:
         try:
             if event == EPOLLIN:
-                # The most frequent case: a fast version of `_doReadOrWrite`.
+                # The most frequent case: a fast version of `read_or_write`.
                 try:
                     reason: Any = connection.doRead()
                 except BaseException:  # noqa: BLE001 - as in Twisted, any error closes the connection
                     reason = sys.exc_info()[1]
                     log.err()
                 if reason:
-                    self._disconnectSelectable(connection, reason, True)
+                    self.disconnect(connection, reason, True)
             else:
-                self._doReadOrWrite(connection, fd, event)
+                self.read_or_write(connection, fd, event)
         except KeyboardInterrupt:
             raise
         except BaseException:  # noqa: BLE001 - an error of one connection must not affect others
@@ -189,7 +144,7 @@ class PromptReactor(EPollReactor):
             for writer in list(self._current):
                 if writer not in self._current:
                     continue  # It was removed by an earlier write.
-                if _send_small(writer):
+                if type(writer) in _PLAIN and send_small(writer):
                     del self._current[writer]
                 else:
                     contexts[-1] = {_LOG_CONTEXT: {"system": writer.logPrefix()}}
@@ -204,35 +159,11 @@ class PromptReactor(EPollReactor):
         del self._current[writer]
         self._writing = writer
         try:
-            self._handle_event(writer, writer.fileno(), self._POLL_OUT)
+            self._handle_event(writer, writer.fileno(), EPOLLOUT)
         finally:
             unfinished, self._writing = self._writing, None
         if unfinished is not None and writer.connected:
             super().addWriter(writer)
-
-
-def _send_small(connection: Any) -> bool:
-    """Send a small response, in place of `doWrite`. Return False if that has anything left to do."""
-    size: int = connection._tempDataLen
-    if (
-        not 0 < size <= _SMALL_BYTES
-        or type(connection) not in _PLAIN
-        or connection.dataBuffer
-        or connection.disconnecting
-        or connection._aborting
-        or connection._writeDisconnecting
-        or connection.producerPaused
-        or (connection.producer is not None and not connection.streamingProducer)
-    ):
-        return False
-    data = b"".join(connection._tempDataBuffer)
-    try:
-        sent: int = connection.socket.send(data)
-    except OSError:
-        return False  # `doWrite` tries again, and handles the error.
-    connection._tempDataBuffer = [data[sent:]] if sent < size else []
-    connection._tempDataLen = size - sent
-    return sent == size
 
 
 def install() -> None:

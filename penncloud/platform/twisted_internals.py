@@ -8,14 +8,54 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from operator import attrgetter
-from typing import Any
+from typing import Any, Final
 
 from twisted.python.failure import Failure
+
+# Up to this size, data usually fits into the buffer of a socket.
+_SMALL_BYTES: Final = 16 * 1024
 
 
 def _alias(name: str) -> Any:
     """Return a property that reads and writes the attribute `name`."""
     return property(attrgetter(name), lambda self, value: setattr(self, name, value))
+
+
+# -- reactor ----------------------------------------------------------------------------------------
+
+
+class EPollState:
+    """Mixin for `EPollReactor`."""
+
+    poller = _alias("_poller")
+    selectables = _alias("_selectables")
+    polled_writers = _alias("_writes")
+    has_just_stopped = _alias("_justStopped")
+    read_or_write = _alias("_doReadOrWrite")
+    disconnect = _alias("_disconnectSelectable")
+
+
+def send_small(connection: Any) -> bool:
+    """Send a small response, in place of `doWrite`. Return False if that has anything left to do."""
+    size: int = connection._tempDataLen
+    if (
+        not 0 < size <= _SMALL_BYTES
+        or connection.dataBuffer
+        or connection.disconnecting
+        or connection._aborting
+        or connection._writeDisconnecting
+        or connection.producerPaused
+        or (connection.producer is not None and not connection.streamingProducer)
+    ):
+        return False
+    data = b"".join(connection._tempDataBuffer)
+    try:
+        sent: int = connection.socket.send(data)
+    except OSError:
+        return False  # `doWrite` tries again, and handles the error.
+    connection._tempDataBuffer = [data[sent:]] if sent < size else []
+    connection._tempDataLen = size - sent
+    return sent == size
 
 
 # -- HTTP -------------------------------------------------------------------------------------------
