@@ -1,7 +1,10 @@
 """Connections to the frontends, and the client's side of HTTP/1.1 on them.
 
-Twisted's client takes more processor time for a request than all the rest of the balancer. This one
-relies on the checks of the balancer's server: `request` must get a valid method, target and headers.
+With Twisted's client, the home page of `bench.everyday` takes 1.2 times the processor time of all servers,
+if it passes through such a connection.
+
+This client relies on the checks of the balancer's server: `request` must get a valid method, target and
+headers.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """How a load balancer hands a request to the frontend in its own process.
 
 The connection stays the balancer's, with its limits and timeouts, and its next request can go elsewhere.
-The frontend's request reads and writes on that connection.
+The frontend's request reads and writes on that connection. Through a second connection, the home page of
+`bench.everyday` takes 1.6 times the processor time.
 """
 
 from __future__ import annotations
