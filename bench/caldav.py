@@ -26,7 +26,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from tests.interop.dav_servers import JUDGES, USERS, penncloud, radicale, send
 from tests.web.dav.homes import calendar, component, xml
 

@@ -29,9 +29,9 @@ from attrs import frozen
 from google_crc32c import extend
 
 from bench.directories import temporary_directory
-from penncloud.deploy import cluster_file
-from penncloud.deploy.cluster_file import ClusterFile
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.cluster_file import ClusterFile
+from penncloud.deploy.data_directory.layout import Layout
 from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.user import RequestFailed, User
 

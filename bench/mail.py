@@ -32,7 +32,7 @@ from pathlib import Path
 from bench.directories import temporary_directory
 from bench.files import usage
 from bench.spam import PASSWORD, teach_samples
-from penncloud.deploy.cluster_file import ClusterFile
+from penncloud.deploy.data_directory.cluster_file import ClusterFile
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_ports
 from tests.processes.user import User

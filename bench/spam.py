@@ -27,7 +27,7 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from penncloud.deploy.cluster_file import ClusterFile
+from penncloud.deploy.data_directory.cluster_file import ClusterFile
 from penncloud.services.mail.junk.model import Example, Model, Slots, Training, slots_of
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
 from penncloud.services.mail.message.summary import HEAD_BYTES

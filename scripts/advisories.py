@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from penncloud.platform.libraries import locked_versions
+from penncloud.platform.releases import locked_versions
 
 ROOT = Path(__file__).resolve().parent.parent
 # A mirror without advisory data calls every version safe. So each source is first asked about a version

@@ -17,7 +17,7 @@ from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Event, Ping, Pong, Request, TextMessage
 
 from bench.day import history
-from penncloud.platform.http_server import IDLE_S
+from penncloud.platform.http.http_server import IDLE_S
 
 HOST: Final = "127.0.0.1"
 _LINE_BYTES: Final = 1024 * 1024

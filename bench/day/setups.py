@@ -33,7 +33,7 @@ from bench.idle import server_pids
 from bench.revisions import WORKING_TREE, Revision
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._main import parser as commands
-from penncloud.deploy.configuration import read_cluster, read_topology
+from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
 from penncloud.services.base.jobs.queue import NoSuchJob
 from penncloud.services.cloud import Cloud
 from penncloud.store.client.store_table import StoreTable

@@ -170,8 +170,8 @@ class Ours:
         from attrs import evolve
         from prometheus_client import CollectorRegistry
 
+        from penncloud.platform.disks.real_disk import RealDisk
         from penncloud.platform.environment import Environment
-        from penncloud.platform.real_disk import RealDisk
         from penncloud.store.lsm.engine import Engine
         from penncloud.store.lsm.entry import Entry, PutEffect
         from penncloud.store.lsm.merge_process import ProcessMerger

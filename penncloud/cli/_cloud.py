@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from penncloud.cli._cluster import get_cluster, get_directory, with_table
 from penncloud.cli._command import DONE, actor
 from penncloud.platform.environment import Environment
-from penncloud.platform.outside_http import Outside
+from penncloud.platform.http.outside_http import Outside
 from penncloud.services.cloud import Cloud
 from penncloud.store.client.connect import started
 from penncloud.store.table import Table

@@ -12,9 +12,9 @@ import msgspec
 from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
-from penncloud.deploy import cluster_file
 from penncloud.deploy.cloud_access import CloudClient, read_records_key
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Cluster, cluster_section, parse_address, read_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError

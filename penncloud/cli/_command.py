@@ -17,8 +17,8 @@ from twisted.internet.task import deferLater, react
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_text import plain_text
 from penncloud.platform.process import real_environment, use_monotonic_clock
+from penncloud.platform.text.msgspec_texts import plain_text
 from penncloud.platform.tls import Credentials
 from penncloud.services.base.rights import COMMAND_SUFFIX
 

@@ -8,14 +8,14 @@ from typing import Final
 import msgspec
 
 from penncloud.cli._command import run_command
-from penncloud.deploy import cluster_file
 from penncloud.deploy.agent_client import AgentControl
-from penncloud.deploy.configuration import read_cluster
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.configuration import read_cluster
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import configured_resolver
+from penncloud.platform.dns.lookups import configured_resolver
+from penncloud.platform.dns.resolver import Resolver
 from penncloud.platform.environment import Environment
-from penncloud.platform.resolver import Resolver
 from penncloud.rpc.endpoints import address_text
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.table import Unavailable

@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING, Final
 from penncloud.cli import legacy
 from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE, ArgumentParser
 from penncloud.deploy.agent_client import AgentUnreachable
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import enabled_unit
-from penncloud.platform.disk_problems import (
+from penncloud.platform.disks.disk_problems import (
     explained,
     remedy_for,
 )
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.process import loading_code
 from penncloud.platform.resources import version
-from penncloud.platform.terminal_text import escaping
-from penncloud.platform.typed_text import first_lookalike
+from penncloud.platform.text.terminal_text import escaping
+from penncloud.platform.text.typed_text import first_lookalike
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.table import Unavailable
 

@@ -10,7 +10,7 @@ import time
 from types import TracebackType
 from typing import Final, Self
 
-from penncloud.platform.terminal_text import exact
+from penncloud.platform.text.terminal_text import exact
 from penncloud.services.formats.sources import Skipped
 
 _REDRAW_S: Final = 0.1

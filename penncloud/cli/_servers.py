@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from penncloud.deploy.configuration import public_url, read_topology
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import public_url, read_topology
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Http, Smtp, read_file, section
 from penncloud.platform.errors import ConfigurationError
 

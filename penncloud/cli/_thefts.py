@@ -8,10 +8,10 @@ from typing import cast
 from penncloud.cli._connector import connector_of
 from penncloud.cli._servers import smtp_section
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.machine_secrets import MachineSecrets
-from penncloud.platform.dns import DnsClient
+from penncloud.deploy.machines.machine_secrets import MachineSecrets
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
-from penncloud.platform.outside_http import Outside
+from penncloud.platform.http.outside_http import Outside
 from penncloud.services.cloud import Cloud
 from penncloud.services.health.thefts import Thefts
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from penncloud.cli._cluster import get_cluster
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.old_keys import check_secret_file
-from penncloud.platform.toml_files import warn
+from penncloud.platform.legacy import check_secret_file
+from penncloud.platform.text.toml_files import warn
 
 _CHECKOUT: Final = Path(__file__).resolve().parents[2]
 

@@ -22,10 +22,10 @@ from twisted.python.logfile import LogFile
 from twisted.python.usage import UsageError
 from twisted.scripts.twistd import ServerOptions, runApp  # type: ignore[attr-defined]
 
-from penncloud.platform.file_owners import give_to_owner
+from penncloud.platform.disks.file_owners import give_to_owner
 from penncloud.platform.json_log import JsonLog
+from penncloud.platform.monitoring.text_log import text_log
 from penncloud.platform.process import end_with_parent
-from penncloud.platform.text_log import text_log
 from penncloud.platform.twisted_internals import LogFileHook
 
 LOG_BYTES: Final = 8 * 1024 * 1024

@@ -12,12 +12,12 @@ from typing import Final, Protocol, TypeAlias
 
 from attrs import evolve
 
-from penncloud.deploy.configuration import read_cluster
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import read_cluster
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Cluster
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.platform.tls.authority import is_grown
 from penncloud.store.client.connect import connect_directory, started

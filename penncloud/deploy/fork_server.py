@@ -29,7 +29,7 @@ from OpenSSL import SSL
 from twisted.scripts.twistd import ServerOptions  # type: ignore[attr-defined]
 
 import penncloud
-from penncloud.deploy.processes import CHANNEL_FD
+from penncloud.deploy.agents.processes import CHANNEL_FD
 from penncloud.platform.allocator import fill_gaps
 from penncloud.platform.children.fork_server import ForkServer, Task
 from penncloud.platform.process import end_with_parent, loading_code, set_command_line
@@ -55,9 +55,9 @@ _MODULES: Final = (
     "penncloud.lb.node",
     "penncloud.deploy.agent_client",
     "penncloud.deploy.child",
-    "penncloud.platform.lockfile",
-    "penncloud.platform.prompt_reactor",
-    "penncloud.platform.real_disk",
+    "penncloud.platform.disks.lockfile",
+    "penncloud.platform.scheduling.prompt_reactor",
+    "penncloud.platform.disks.real_disk",
 )
 _REACTOR: Final = "twisted.internet.reactor"
 

@@ -26,12 +26,19 @@ from twisted.web.http_headers import Headers
 from twisted.web.iweb import IAgentEndpointFactory
 from zope.interface import implementer
 
-from penncloud.deploy import cluster_file, url_choice
-from penncloud.deploy.agent import SupervisingAgent
-from penncloud.deploy.certificates import Renewal, agent_credentials, ensure_certificates
+from penncloud.deploy.agents.agent import SupervisingAgent
+from penncloud.deploy.agents.configuration_duty import ConfigurationDuty
+from penncloud.deploy.agents.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
+from penncloud.deploy.agents.processes import end_orphans
 from penncloud.deploy.cloud_access import ensure_records_key
-from penncloud.deploy.cloud_configuration import undo_trial
-from penncloud.deploy.configuration import (
+from penncloud.deploy.data_directory import cluster_file, url_choice
+from penncloud.deploy.data_directory.certificates import (
+    Renewal,
+    agent_credentials,
+    ensure_certificates,
+)
+from penncloud.deploy.data_directory.cloud_configuration import undo_trial
+from penncloud.deploy.data_directory.configuration import (
     Document,
     Setting,
     balancer_url,
@@ -44,14 +51,9 @@ from penncloud.deploy.configuration import (
     restore_configuration,
     write_configuration,
 )
-from penncloud.deploy.configuration_duty import ConfigurationDuty
-from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
-from penncloud.deploy.dns.duty import DnsDuty
-from penncloud.deploy.floating.duty import FloatingDuty
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.legacy import remove_obsolete_keys
-from penncloud.deploy.processes import end_orphans
-from penncloud.deploy.topology import (
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import remove_obsolete_keys
+from penncloud.deploy.data_directory.topology import (
     NEW_CLUSTER,
     Options,
     Server,
@@ -59,7 +61,10 @@ from penncloud.deploy.topology import (
     is_port_free,
     plan_topology,
 )
-from penncloud.platform.addresses import local_address
+from penncloud.deploy.dns.duty import DnsDuty
+from penncloud.deploy.floating.duty import FloatingDuty
+from penncloud.platform.addresses import LOOPBACK, local_address
+from penncloud.platform.children.supervisor import Launch, SupervisedProcess
 from penncloud.platform.config import (
     Agent,
     Cluster,
@@ -72,9 +77,7 @@ from penncloud.platform.config import (
 )
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.networks import LOOPBACK
-from penncloud.platform.request_url import request_url
-from penncloud.platform.supervisor import Launch, SupervisedProcess
+from penncloud.platform.http.request_url import request_url
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
 from penncloud.rpc.registration import PROBE_AGENT

@@ -16,12 +16,12 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.internet.task import deferLater
 from twisted.python.failure import Failure
 
-from penncloud.deploy.configuration import read_cluster
-from penncloud.deploy.layout import Layout
-from penncloud.platform.cancellation import cancellable
+from penncloud.deploy.data_directory.configuration import read_cluster
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Lb, Smtp, read_file, section
+from penncloud.platform.disks.plain_files import as_owner_of
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.plain_files import as_owner_of
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.rpc.registration import PROBE_AGENT, SERVING_TARGET

@@ -16,10 +16,10 @@ from typing import Any, Final
 
 from attrs import frozen
 
-from penncloud.deploy.topology import ROLES
-from penncloud.platform import confinement
+from penncloud.deploy.data_directory.topology import ROLES
+from penncloud.platform.children import confinement
 from penncloud.platform.config import SECTIONS, Section, Smtp, cluster_section, section
-from penncloud.platform.disk_problems import (
+from penncloud.platform.disks.disk_problems import (
     DISK_VARIABLE,
     mount_point,
 )

@@ -13,7 +13,7 @@ from penncloud.imap.connection import Command, Connection, Literal
 from penncloud.imap.context import ImapContext
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
-from penncloud.platform.long_bytes import join_pieces
+from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.junk.training import TrainingRequests
 from penncloud.services.mail.mailbox.folders import JUNK

@@ -12,11 +12,11 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
 from penncloud.imap.syntax import Arguments, BadCommand
+from penncloud.platform.connections.timeouts import BatchedTimeoutMixin, Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
-from penncloud.platform.long_work import Pace
-from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
+from penncloud.platform.scheduling.long_work import Pace
 
 # A command with its literals, except the message of APPEND.
 MAX_COMMAND_BYTES: Final = 256 * 1024

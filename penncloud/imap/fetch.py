@@ -33,7 +33,7 @@ from penncloud.imap.syntax import (
 )
 from penncloud.platform.cache import Cache
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_bytes import join_pieces, pieces_of
+from penncloud.platform.scheduling.long_bytes import join_pieces, pieces_of
 from penncloud.services.mail.mailbox.cells import Entry, MessageFlags, added_fields, message_size
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import parse_headers, select_fields

@@ -28,7 +28,7 @@ from penncloud.imap.syntax import (
     resolve_sequence_set,
 )
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.junk.training import TrainingRequests, marked_as_junk, stated_as_junk

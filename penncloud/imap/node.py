@@ -13,10 +13,10 @@ from penncloud.imap.context import ImapContext
 from penncloud.imap.open_connections import ImapConnections
 from penncloud.imap.session import ImapSession
 from penncloud.platform.config import Cluster, Imap, Role
+from penncloud.platform.connections.listening import listen, port_of
+from penncloud.platform.connections.proxy_protocol import listen_for_balancers
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.listening import listen, port_of
-from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity, new_incarnation
 from penncloud.services.cloud import Cloud

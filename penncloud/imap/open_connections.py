@@ -11,7 +11,7 @@ from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.task import deferLater
 
 from penncloud.platform.config import Imap
-from penncloud.platform.connection_table import ConnectionTable, client_key
+from penncloud.platform.connections.connection_table import ConnectionTable, client_key
 
 # Time for running commands when the server stops.
 _STOP_TIMEOUT_S: Final = 10.0

@@ -39,7 +39,7 @@ from penncloud.imap.search_scope import (
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Ranges, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.text_index.dates import sent_day
 from penncloud.services.formats.folding import fold

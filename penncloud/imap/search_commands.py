@@ -18,7 +18,7 @@ from penncloud.imap.sorting import parse_order, sort_messages
 from penncloud.imap.syntax import Arguments, BadCommand, Ranges, Refused, ranges_of
 from penncloud.imap.threads import format_threads, thread_fields
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import CHUNK_ITEMS, chunks, paced, paced_list
+from penncloud.platform.scheduling.long_work import CHUNK_ITEMS, chunks, paced, paced_list
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.mailbox.uid_arrays import Uids

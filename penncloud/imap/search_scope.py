@@ -13,7 +13,7 @@ from attrs import define, field, frozen
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Ranges
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.mail.mailbox.cells import SEEN
 from penncloud.services.mail.mailbox.listings import Listing
 from penncloud.services.mail.mailbox.uid_arrays import (

@@ -20,7 +20,7 @@ from penncloud.imap.syntax import (
     is_in_ranges,
     resolve_sequence_set,
 )
-from penncloud.platform.long_work import Pace, paced_filter
+from penncloud.platform.scheduling.long_work import Pace, paced_filter
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.mail.mailbox.cells import MessageFlags
 from penncloud.services.mail.mailbox.folders import NoSuchFolder

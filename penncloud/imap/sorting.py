@@ -11,7 +11,7 @@ from attrs import frozen
 
 from penncloud.imap.structure import envelope_addresses
 from penncloud.imap.syntax import Arguments, BadCommand
-from penncloud.platform.long_work import sorted_in_runs
+from penncloud.platform.scheduling.long_work import sorted_in_runs
 from penncloud.services.mail.mailbox.cells import Entry, message_size
 from penncloud.services.mail.message.headers import Headers, parse_date
 

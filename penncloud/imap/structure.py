@@ -11,7 +11,7 @@ from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
 from penncloud.platform.cache import memoized
-from penncloud.platform.long_bytes import count_byte
+from penncloud.platform.scheduling.long_bytes import count_byte
 from penncloud.services.formats.addresses import NamedAddress, parse_address_groups
 from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.mail.message import mime

@@ -12,7 +12,7 @@ from twisted.mail import imap4
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 
 _T = TypeVar("_T")
 

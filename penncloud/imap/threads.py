@@ -11,7 +11,7 @@ import msgspec
 from attrs import define, field
 
 from penncloud.imap.sorting import base_subject, sent_time
-from penncloud.platform.long_work import no_garbage_collection, sorted_in_runs
+from penncloud.platform.scheduling.long_work import no_garbage_collection, sorted_in_runs
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.message.headers import Headers
 

@@ -22,10 +22,10 @@ from twisted.web.http import NO_BODY_CODES, toChunk
 
 from penncloud.lb.headers import Header
 from penncloud.lb.rotation import CONNECT_TIMEOUT_S, endpoint_of
-from penncloud.platform.cancellation import cancellable
+from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.timeouts import Timeout
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.tls import TlsEndpoint
 from penncloud.platform.twisted_internals import body_decoder
 from penncloud.rpc.endpoints import client_endpoint

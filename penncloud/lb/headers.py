@@ -13,13 +13,12 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.addresses import is_loopback, normal_host, parse_ip
+from penncloud.platform.addresses import is_loopback, normal_host, parse_ip, parse_network
 from penncloud.platform.cache import memoized
-from penncloud.platform.direct_http import Client
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.http_head import Fields, Head
-from penncloud.platform.networks import parse_network
-from penncloud.platform.public_address import (
+from penncloud.platform.http.direct_http import Client
+from penncloud.platform.http.http_head import Fields, Head
+from penncloud.platform.http.public_address import (
     FROM_OUTSIDE,
     NAMES_CLIENT,
     RELAY_HEADER,

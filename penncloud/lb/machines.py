@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from twisted.internet.interfaces import IDelayedCall
 
-from penncloud.platform.http_head import Head
+from penncloud.platform.http.http_head import Head
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator.machines import by_machine
 

@@ -32,11 +32,11 @@ from zope.interface import implementer
 
 from penncloud.lb.rotation import MAX_OWN_CONNECTIONS, ServerRotation, endpoint_of
 from penncloud.platform.config import Lb
-from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.listening import listen
+from penncloud.platform.connections.proxy_protocol import ForwardedConnections, ProxyHeader
 from penncloud.platform.environment import Environment
-from penncloud.platform.listening import listen
-from penncloud.platform.proxy_protocol import ForwardedConnections, ProxyHeader
-from penncloud.platform.rejection_log import RejectionLog
+from penncloud.platform.monitoring.rejection_log import RejectionLog
 from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
 

@@ -19,12 +19,12 @@ from penncloud.lb.proxy_site import ProxySite
 from penncloud.lb.refusal import Refusal
 from penncloud.lb.site import Balancer, https_redirect_site, redirecting_site
 from penncloud.platform.config import Cluster, Lb, Role
-from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.floating_ports import FloatingPorts
+from penncloud.platform.connections.listening import listen, port_of, set_refusing
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.floating_ports import FloatingPorts
-from penncloud.platform.http_server import ClientChannel, ClientSite
-from penncloud.platform.listening import listen, port_of, set_refusing
+from penncloud.platform.http.http_server import ClientChannel, ClientSite
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity
 from penncloud.services.cluster.certificates import (

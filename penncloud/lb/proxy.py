@@ -39,16 +39,16 @@ from penncloud.lb.site import (
     Balancer,
     BodilessRequest,
 )
-from penncloud.platform import tracing
 from penncloud.platform.addresses import normal_host
-from penncloud.platform.direct_http import Client
+from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
-from penncloud.platform.http_head import Head
-from penncloud.platform.http_server import ClientChannel
-from penncloud.platform.public_address import RELAY_HEADER, SAYS_HTTPS
-from penncloud.platform.timeouts import Timeout
+from penncloud.platform.http.direct_http import Client
+from penncloud.platform.http.http_head import Head
+from penncloud.platform.http.http_server import ClientChannel
+from penncloud.platform.http.public_address import RELAY_HEADER, SAYS_HTTPS
+from penncloud.platform.monitoring import tracing
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.store.client.directory import NodeInfo
 

@@ -15,11 +15,11 @@ from penncloud.lb.proxy import (
 )
 from penncloud.lb.site import BadRequest, origin_form, requested_host
 from penncloud.platform.addresses import parse_ip
-from penncloud.platform.connection_table import ConnectionTable
-from penncloud.platform.direct_http import Client, DirectFrontend
-from penncloud.platform.http_head import Fields, Head
-from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest, ClientSite
-from penncloud.platform.timeouts import Timeout
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.connections.timeouts import Timeout
+from penncloud.platform.http.direct_http import Client, DirectFrontend
+from penncloud.platform.http.http_head import Fields, Head
+from penncloud.platform.http.http_server import CONTINUE, ClientChannel, ClientRequest, ClientSite
 from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 

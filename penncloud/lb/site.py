@@ -23,10 +23,10 @@ from twisted.web.server import Request
 
 from penncloud.lb.frontends import Frontends
 from penncloud.platform.addresses import is_loopback, normal_host, parse_ip, url_host
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.http_head import Head
-from penncloud.platform.http_server import ClientChannel, ClientRequest, ClientSite
+from penncloud.platform.http.http_head import Head
+from penncloud.platform.http.http_server import ClientChannel, ClientRequest, ClientSite
 from penncloud.platform.i18n import Listed, as_sentence, message_of, speaking, tr, translate, trn
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.rpc.registration import PROBE_AGENT, SERVING_TARGET

@@ -1,13 +1,22 @@
-"""Reads, compares and prints network addresses, of IPv4 and IPv6 alike."""
+"""Reads, compares and prints network addresses and sets of networks, of IPv4 and IPv6 alike."""
 
 from __future__ import annotations
 
+import re
 import socket
+from collections.abc import Iterable
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Final
 
+from attrs import frozen
+
 from penncloud.platform.errors import ConfigurationError
+
+# Stands for all addresses that are not reachable on the Internet.
+PRIVATE: Final = "private"
+LOOPBACK: Final = ("127.0.0.0/8", "::1")
+_MAPPED_PREFIX_BITS: Final = 96
 
 # To listen on: all addresses of both kinds (see `dual_stack`), and all of IPv4.
 ALL_ADDRESSES: Final = "::"
@@ -17,6 +26,48 @@ NAT64: Final = IPv6Network("64:ff9b::/96")
 # Linux's numbers for RFC 5014.
 _IPV6_ADDR_PREFERENCES: Final = 72
 _IPV6_PREFER_SRC_PUBLIC: Final = 2
+
+
+@frozen
+class Networks:
+    """Some networks. `has_private`: the word `PRIVATE` was among them."""
+
+    _named: tuple[IPv4Network | IPv6Network, ...]
+    has_private: bool
+
+    @classmethod
+    def parse(cls, texts: Iterable[str], key: str) -> Networks:
+        """Read the value of a key. A text can have several networks. Raises ConfigurationError."""
+        joined = "/".join(part.strip() for part in " ".join(texts).lower().split("/"))
+        words = re.findall(r"[^\s,;]+", joined)
+        named = []
+        for word in words:
+            try:
+                if word != PRIVATE:
+                    named.append(parse_network(word))
+            except ValueError:
+                raise ConfigurationError(
+                    f"{key}: “{word}” is neither an IP address nor a network such as 192.168.1.0/24"
+                ) from None
+        return cls(tuple(named), PRIVATE in words)
+
+    @property
+    def has_all(self) -> bool:
+        """Whether one of the networks has every address of IPv4 or IPv6."""
+        return any(each.prefixlen == 0 for each in self._named)
+
+    def names(self, address: str) -> bool:
+        """Return whether an IP address is in one of the networks, apart from `PRIVATE`."""
+        found = parse_network(address).network_address
+        return any(found in each for each in self._named)
+
+
+def parse_network(text: str) -> IPv4Network | IPv6Network:
+    """Accept brackets as Postfix has them, and return IPv4 for its form in IPv6. Raises ValueError."""
+    found = ip_network(re.sub(r"^\[(.*)\]", r"\1", text), strict=False)
+    if isinstance(found, IPv6Network) and (mapped := found.network_address.ipv4_mapped) is not None:
+        return IPv4Network((mapped, found.prefixlen - _MAPPED_PREFIX_BITS))
+    return found
 
 
 def parse_ip(host: str) -> IPv4Address | IPv6Address | None:

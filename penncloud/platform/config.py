@@ -13,13 +13,12 @@ from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 import msgspec
 
-from penncloud.platform.addresses import internal_host, parse_ip
+from penncloud.platform.addresses import PRIVATE, Networks, internal_host, parse_ip
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.networks import PRIVATE, Networks
-from penncloud.platform.old_keys import check_secret_file, replace_old_keys
-from penncloud.platform.patterns import explained, in_words
-from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size
-from penncloud.platform.toml_files import check_text, read_toml, warn
+from penncloud.platform.legacy import check_secret_file, replace_old_keys
+from penncloud.platform.text.msgspec_texts import explained, in_words
+from penncloud.platform.text.sizes import GB, BadSize, parse_quota, parse_size
+from penncloud.platform.text.toml_files import check_text, read_toml, warn
 
 # Address of the servers for mail programs, such as imaps://cloud.example.org:993.
 _MAIL_URL: Final = explained(

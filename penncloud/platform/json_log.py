@@ -20,7 +20,7 @@ import msgspec
 from twisted.logger import ILogObserver, LogEvent, formatEvent
 from zope.interface import implementer
 
-from penncloud.platform import tracing
+from penncloud.platform.monitoring import tracing
 
 # Priorities in syslog(3).
 _PRIORITIES: Final = {"debug": 7, "info": 6, "warn": 4, "error": 3, "critical": 2}

@@ -21,8 +21,8 @@ from twisted.python.threadpool import ThreadPool
 from penncloud.platform.allocator import keep_freed_memory
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import IdleQueue
 from penncloud.platform.resources import raise_descriptor_limit
+from penncloud.platform.scheduling.long_work import IdleQueue
 from penncloud.platform.tls import Credentials
 
 _T = TypeVar("_T")
@@ -56,7 +56,7 @@ def choose_reactor(name: str) -> None:
     if name != "prompt" or "twisted.internet.reactor" in sys.modules:
         return
     try:
-        from penncloud.platform import prompt_reactor
+        from penncloud.platform.scheduling import prompt_reactor
     except ImportError:
         return
     prompt_reactor.install()

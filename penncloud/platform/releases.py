@@ -1,16 +1,22 @@
-"""Releases: their dates, and the build that this process runs."""
+"""Releases: their dates, the build that this process runs, and the libraries that it is tested with."""
 
 from __future__ import annotations
 
+import re
 import sys
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
 import msgspec
+from packaging.version import InvalidVersion, Version
 
 from penncloud.platform.i18n import tr, trn
 from penncloud.platform.resources import version
+
+# Written by scripts/lock.
+LOCK: Final = Path(__file__).parents[1] / "constraints.txt"
 
 # As in CHANGELOG.md. Servers up to 0.4 report only their version.
 DATES: Final = {
@@ -23,6 +29,33 @@ DATES: Final = {
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"
 _DAY_S: Final = 86400
+
+
+def locked_versions() -> dict[str, str]:
+    """Return the tested version of each library, including the optional ones."""
+    return dict(re.findall(r"(?m)^([\w-]+)==(\S+)", LOCK.read_text()))
+
+
+def outdated_libraries(search_path: Sequence[str]) -> list[str]:
+    """Return the names of the libraries on `search_path` that are older than their tested versions."""
+    installed: dict[str, str] = {}
+    for directory in search_path:
+        # The names of these directories suffice. importlib.metadata would add 60 ms to each start.
+        for path in Path(directory).glob("*-[0-9]*.*-info"):  # dist-info and egg-info
+            name, version = path.stem.split("-")[:2]
+            installed.setdefault(re.sub(r"[-_.]+", "-", name).lower(), version)
+    return [
+        name
+        for name, locked in locked_versions().items()
+        if name in installed and _is_older(installed[name], locked)
+    ]
+
+
+def _is_older(version: str, other: str) -> bool:
+    try:
+        return Version(version) < Version(other)
+    except InvalidVersion:
+        return False
 
 
 class Release(msgspec.Struct, frozen=True):

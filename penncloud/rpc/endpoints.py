@@ -12,8 +12,8 @@ from twisted.internet.interfaces import IAddress, IStreamClientEndpoint
 from twisted.internet.protocol import Factory, Protocol
 
 from penncloud.platform.addresses import ip_version, normal_host, url_host
-from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.tls import Roles, TlsEndpoint
 
 # Roles that accept internal connections.

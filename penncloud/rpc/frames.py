@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.platform.plain_text import plain_text
+from penncloud.platform.text.msgspec_texts import plain_text
 from penncloud.rpc.errors import MessageTooLarge
 
 MAX_FRAME_BYTES: Final = 8 * 1024 * 1024

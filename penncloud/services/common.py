@@ -10,7 +10,7 @@ from argon2 import PasswordHasher
 
 from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.environment import Environment
-from penncloud.platform.outside_http import Outside
+from penncloud.platform.http.outside_http import Outside
 from penncloud.rpc.registration import new_incarnation
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import both

@@ -9,9 +9,8 @@ from functools import lru_cache, partial
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from penncloud.platform.addresses import is_public
+from penncloud.platform.addresses import Networks, is_public
 from penncloud.platform.config import Smtp
-from penncloud.platform.networks import Networks
 
 
 class ClientKind(Enum):

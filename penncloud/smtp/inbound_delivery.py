@@ -13,12 +13,12 @@ from attrs import evolve, frozen
 from twisted.internet.defer import Deferred, DeferredLock, TimeoutError
 from twisted.logger import Logger
 
-from penncloud.platform import tracing
 from penncloud.platform.addresses import is_public
 from penncloud.platform.cache import memoized
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.monitoring import tracing
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.formats.addresses import Address
 from penncloud.services.mail.addresses.destinations import (

@@ -15,9 +15,9 @@ from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
-from penncloud.platform.outside_http import OutsideHttp, RequestFailed
+from penncloud.platform.http.outside_http import OutsideHttp, RequestFailed
 from penncloud.services.base.records import Row
 from penncloud.services.mail.authentication.host_names import policy_host
 from penncloud.services.mail.authentication.sts_policies import (

@@ -12,7 +12,7 @@ from twisted.names import dns
 
 from penncloud.platform.addresses import is_public
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient, LookupFailed, NoSuchName
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed, NoSuchName
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.formats.addresses import BadAddress, ascii_domain

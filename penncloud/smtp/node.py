@@ -17,12 +17,12 @@ from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster, Role, Smtp
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.connections.floating_ports import FloatingPorts
+from penncloud.platform.connections.listening import PortTaken, listen, port_of
+from penncloud.platform.connections.proxy_protocol import listen_for_balancers
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.floating_ports import FloatingPorts
-from penncloud.platform.listening import PortTaken, listen, port_of
-from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.registration import MailStatus, identity

@@ -25,10 +25,10 @@ from twisted.internet.task import LoopingCall, deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform import tracing
 from penncloud.platform.config import Smtp
 from penncloud.platform.environment import Environment
-from penncloud.platform.wall_clock import ClockWatch
+from penncloud.platform.monitoring import tracing
+from penncloud.platform.scheduling.wall_clock import ClockWatch
 from penncloud.services.mail.queue.items import (
     RENEW_S,
     SHARDS,

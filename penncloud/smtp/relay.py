@@ -16,9 +16,9 @@ from twisted.internet.ssl import optionsForClientTLS
 from twisted.logger import Logger
 
 from penncloud.platform.config import Smtp, parse_address
-from penncloud.platform.dns import DnsClient, LookupFailed, host_addresses
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed, host_addresses
 from penncloud.platform.environment import Environment
-from penncloud.platform.outside_http import Outside
+from penncloud.platform.http.outside_http import Outside
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.services.mail.authentication.sts_policies import Policy
 from penncloud.smtp.client import ClientSession, Outcome, Reply, Timeouts, Transaction

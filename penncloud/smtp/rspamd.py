@@ -22,10 +22,10 @@ from twisted.web.client import (
 )
 from twisted.web.http_headers import Headers
 
-from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.request_url import request_url
+from penncloud.platform.http.request_url import request_url
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.smtp.commands import Refusal
 
 # The beginning of a message is scanned and learned. It usually contains the text. The mail server holds it in

@@ -11,7 +11,7 @@ from typing import Final
 from attrs import frozen
 from twisted.internet.defer import Deferred, TimeoutError
 
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.services.mail.authentication import arc
 from penncloud.services.mail.authentication.dkim import (

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from attrs import frozen
 from twisted.internet.defer import Deferred, TimeoutError
 
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather
 from penncloud.services.formats.addresses import (

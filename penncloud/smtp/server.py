@@ -29,11 +29,11 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Smtp
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.connections.timeouts import BatchedTimeoutMixin, Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
-from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 from penncloud.platform.twisted_internals import LineBuffer
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.formats.addresses import Address

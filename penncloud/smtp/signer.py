@@ -9,7 +9,7 @@ from attrs import define, field
 from twisted.internet.defer import Deferred, DeferredLock, TimeoutError
 from twisted.logger import Logger
 
-from penncloud.platform.dns import LookupFailed
+from penncloud.platform.dns.lookups import LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.authentication.dkim import BodyDigest, SigningKey, sign

@@ -17,7 +17,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 from zope.interface import implementer
 
-from penncloud.platform.rejection_log import RejectionLog
+from penncloud.platform.monitoring.rejection_log import RejectionLog
 from penncloud.platform.tls import ANY_ROLE, PeerName, Roles, peer_of
 from penncloud.store.wire.messages import Error
 from penncloud.store.wire.replies import encode_reply

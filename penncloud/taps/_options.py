@@ -23,9 +23,9 @@ from penncloud.platform.config import (
     section,
 )
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.old_keys import OLD_KEYS
+from penncloud.platform.legacy import OLD_KEYS
 from penncloud.platform.process import choose_reactor
-from penncloud.platform.toml_files import warn
+from penncloud.platform.text.toml_files import warn
 
 
 class RoleOptions(usage.Options):

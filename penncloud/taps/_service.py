@@ -27,29 +27,29 @@ from twisted.python.usage import UsageError
 
 from penncloud.platform.addresses import require_loopback
 from penncloud.platform.allocator import return_memory_when_idle
-from penncloud.platform.certificate_metrics import CertificateMetrics
 from penncloud.platform.config import SECTIONS, Cluster, Role
-from penncloud.platform.disk import Disk
-from penncloud.platform.disk_problems import (
+from penncloud.platform.connections.listening import listen_internal
+from penncloud.platform.disks.disk import Disk
+from penncloud.platform.disks.disk_problems import (
     explained,
     remedy_for,
     require_access,
     require_disk,
 )
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.listening import listen_internal
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.metrics import metrics_site, process_registry
+from penncloud.platform.monitoring.metrics import metrics_site, process_registry
+from penncloud.platform.monitoring.service_manager import ServiceManager
 from penncloud.platform.process import (
     freeze_heap,
     loading_code,
     real_environment,
     use_monotonic_clock,
 )
-from penncloud.platform.real_disk import RealDisk
-from penncloud.platform.service_manager import ServiceManager
 from penncloud.platform.tls import ANY_ROLE, Credentials, PeerName
+from penncloud.platform.tls.certificate_metrics import CertificateMetrics
 from penncloud.taps._options import RoleOptions
 
 _log = Logger()

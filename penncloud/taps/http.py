@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, cast
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
-from penncloud.deploy.processes import WORKER_MODULE
+from penncloud.deploy.agents.processes import WORKER_MODULE
+from penncloud.platform.children.commands import python_command
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
-from penncloud.platform.python_children import python_command
 from penncloud.platform.resources import worker_count
 from penncloud.rpc.registration import MailStatus
 from penncloud.taps._options import RoleOptions, role_options
@@ -29,7 +29,7 @@ def create_server(options: RoleOptions) -> RoleServer:
     cluster, role = options.cluster, cast(Http, options.role)
 
     def build(server: RoleServer) -> list[Node]:
-        from penncloud.platform.dns import DnsClient, configured_resolver
+        from penncloud.platform.dns.lookups import DnsClient, configured_resolver
         from penncloud.taps._data_guard import DataGuard
         from penncloud.web.job_metrics import JobMetrics
         from penncloud.web.node import HttpNode, RequestServer

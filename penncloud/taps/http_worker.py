@@ -29,12 +29,12 @@ from twisted.logger import Logger, globalLogBeginner
 from twisted.python.failure import Failure
 
 from penncloud.platform.allocator import return_memory_when_idle
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.children.supervisor import GRACE_S
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.json_log import JsonLog
-from penncloud.platform.metrics import families_of, process_registry
+from penncloud.platform.monitoring.metrics import families_of, process_registry
 from penncloud.platform.process import end_with_parent, real_environment, use_monotonic_clock
-from penncloud.platform.supervisor import GRACE_S
 from penncloud.taps._service import stop_with_error, with_credentials
 from penncloud.taps.http import connect_backend
 from penncloud.web.server import SiteServer

@@ -20,24 +20,23 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python import usage
 
-from penncloud.deploy import cluster_file
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options as ClusterOptions
+from penncloud.deploy.data_directory.topology import Server
 from penncloud.deploy.local_cluster import LocalCluster
-from penncloud.deploy.topology import Options as ClusterOptions
-from penncloud.deploy.topology import Server
+from penncloud.deploy.machines.directory_lock import lock_directory
 from penncloud.platform.allocator import return_memory_when_idle
-from penncloud.platform.disk_problems import (
+from penncloud.platform.children.supervisor import ChildProcess, Launch, ProcessExit, Signal
+from penncloud.platform.disks.disk_problems import (
     explained,
     remedy_for,
 )
-from penncloud.platform.environment import Environment
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.environment import Environment, LocalServers
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.local_servers import LocalServers
-from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.monitoring.service_manager import ServiceManager
 from penncloud.platform.process import choose_reactor, real_environment, use_monotonic_clock
-from penncloud.platform.service_manager import ServiceManager
-from penncloud.platform.supervisor import ChildProcess, Launch, ProcessExit, Signal
 from penncloud.taps._service import RoleServer, start_failed
 
 _START_TIMEOUT_S: Final = 120.0

@@ -19,11 +19,11 @@ from twisted.logger import Logger
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.children.scratch import remove_abandoned
 from penncloud.platform.config import Cluster, Http, Role, parse_address
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.metrics import Family
-from penncloud.platform.outside_http import Outside
+from penncloud.platform.http.outside_http import Outside
+from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
 from penncloud.services.health.machines import MachinePoll

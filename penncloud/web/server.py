@@ -13,16 +13,16 @@ from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 
+from penncloud.platform.children.confinement import missing_mechanisms
+from penncloud.platform.children.supervisor import GRACE_S
 from penncloud.platform.config import Cluster, Http, Role
-from penncloud.platform.confinement import missing_mechanisms
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.connections.listening import accept_from, listen, port_of
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
-from penncloud.platform.listening import accept_from, listen, port_of
-from penncloud.platform.metrics import Family
-from penncloud.platform.outside_http import Outside
-from penncloud.platform.public_address import PublicAddress
+from penncloud.platform.http.outside_http import Outside
+from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.monitoring.metrics import Family
 from penncloud.platform.resources import static_dir
-from penncloud.platform.supervisor import GRACE_S
 from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import Worker

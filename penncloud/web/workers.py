@@ -27,19 +27,19 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger, LogLevel
 
-from penncloud.platform import tracing
 from penncloud.platform.children.child import Child
-from penncloud.platform.config import Cluster, Http, Role
-from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.listening import descriptor_of, hold_port, port_of
-from penncloud.platform.metrics import Family
-from penncloud.platform.supervisor import (
+from penncloud.platform.children.supervisor import (
     GRACE_S,
     ChildProcess,
     ProcessExit,
     RestartPolicy,
     SupervisedProcess,
 )
+from penncloud.platform.config import Cluster, Http, Role
+from penncloud.platform.connections.listening import descriptor_of, hold_port, port_of
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.monitoring import tracing
+from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import Worker
 
 # File descriptor of the listening socket in a worker.

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.typed_text import read_stdin_line
+from penncloud.platform.text.typed_text import read_stdin_line
 from scripts.ec2.cloud import Cloud
 from scripts.ec2.deployment import Deployment
 from scripts.ec2.description import read_description

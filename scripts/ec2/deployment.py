@@ -10,8 +10,8 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.addresses import LOOPBACK
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.networks import LOOPBACK
 from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2 import machine_files
 from scripts.ec2.cloud import Cloud, Instance

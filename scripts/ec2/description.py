@@ -32,10 +32,10 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from penncloud.deploy.topology import COORDINATOR_COUNTS, ROLES
+from penncloud.deploy.data_directory.topology import COORDINATOR_COUNTS, ROLES
 from penncloud.platform.config import SECTIONS, Cluster, Role, section
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.toml_files import read_toml
+from penncloud.platform.text.toml_files import read_toml
 from penncloud.services.cluster.certificates import public_names
 from penncloud.services.formats.addresses import BadAddress
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.platform.tls import ADMIN
 from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2.cloud import Instance

@@ -9,7 +9,7 @@ import unicodedata
 from twisted.logger import Logger
 
 from penncloud.cli._main import run
-from penncloud.platform.text_log import text_log
+from penncloud.platform.monitoring.text_log import text_log
 from tests.cli.people.test_accounts import CommandCase
 
 TEXT = "Zoë\x1b[2J\x9b1m\x07\x08\x7f\u202e!"

@@ -10,9 +10,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli import _main
 from penncloud.cli._cluster import get_agents, get_cluster
 from penncloud.deploy.agent_client import AgentUnreachable
-from penncloud.deploy.cluster_file import from_topology, write
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.cluster_file import from_topology, write
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.store.table import Unavailable
 from tests.deploy.test_topology import all_free

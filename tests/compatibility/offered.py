@@ -18,7 +18,7 @@ from twisted.internet import reactor
 
 from penncloud.cli._main import parser
 from penncloud.platform.config import SECTIONS, Cluster, Http
-from penncloud.platform.old_keys import OLD_KEYS
+from penncloud.platform.legacy import OLD_KEYS
 from penncloud.services.files.tree.entries import ROOT as FILES
 from penncloud.web.workers import WorkerPool
 from tests.processes.cluster import ROOT

@@ -9,7 +9,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from penncloud.cli import _main, legacy
 from penncloud.cli.diagnosis import status
-from penncloud.platform.metrics import exposition
+from penncloud.platform.monitoring.metrics import exposition
 from penncloud.store.client.directory import ClusterView, TabletInfo
 from tests.certificates import TestAuthority
 from tests.compatibility.test_old_keys import WarningCase

@@ -10,18 +10,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import (
+from penncloud.deploy.data_directory.configuration import (
     current_value,
     parse_setting,
     to_toml,
     write_configuration,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.legacy import remove_obsolete_keys
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import remove_obsolete_keys
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.platform.config import current_sections, read_file, read_sections
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.toml_files import warn
+from penncloud.platform.text.toml_files import warn
 from penncloud.taps._options import role_options
 from tests.deploy.test_topology import all_free
 

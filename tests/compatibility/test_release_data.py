@@ -12,7 +12,7 @@ from pyotp import TOTP
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import read_file
-from penncloud.platform.toml_files import warn
+from penncloud.platform.text.toml_files import warn
 from penncloud.taps._options import role_options
 from tests.compatibility.cloud import Api, App, Cloud, digest, password_of, post_form
 from tests.compatibility.make_release_data import RELEASES

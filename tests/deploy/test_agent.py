@@ -11,16 +11,16 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy import cluster_file
-from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.agent_client import AgentControl, AgentUnreachable
-from penncloud.deploy.configuration import read_cluster, read_topology
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Server, Topology, is_port_free
+from penncloud.deploy.agents.agent import SupervisingAgent
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Server, Topology, is_port_free
+from penncloud.platform.children.supervisor import ProcessExit, SupervisedProcess
 from penncloud.platform.config import Agent, Cluster
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import real_environment
-from penncloud.platform.supervisor import ProcessExit, SupervisedProcess
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.client.directory import NodeInfo, NoSuchNode
 from penncloud.store.table import Unavailable

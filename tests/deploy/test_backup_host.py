@@ -7,9 +7,9 @@ import psycopg
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy.backup_host import BackupHost
+from penncloud.deploy.agents.backup_host import BackupHost
 from penncloud.deploy.cloud_access import write_records_key
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Cluster, Store
 from penncloud.platform.process import real_environment
 from penncloud.services.cloud import Cloud

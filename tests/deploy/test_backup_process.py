@@ -9,7 +9,7 @@ from twisted.internet.task import Clock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.backup_process import MAX_RUN_S, BackupProcess
+from penncloud.deploy.agents.backup_process import MAX_RUN_S, BackupProcess
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 from tests.harness.environment import environment
 

@@ -7,14 +7,14 @@ from cryptography import x509
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.certificates import (
+from penncloud.deploy.data_directory.certificates import (
     Renewal,
     admin_certificate,
     agent_credentials,
     ensure_certificates,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Server, Topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Server, Topology
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import PeerName
 from penncloud.platform.tls.authority import (

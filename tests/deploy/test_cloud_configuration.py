@@ -7,12 +7,16 @@ from pathlib import Path
 from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy import cloud_configuration as shared
-from penncloud.deploy.configuration import Setting, current_value, write_configuration
-from penncloud.deploy.configuration_duty import machines_keeping_turn
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.saved_setup import SavedSetup
-from penncloud.deploy.topology import NEW_CLUSTER, Options, add_server, plan_topology
+from penncloud.deploy.agents.configuration_duty import machines_keeping_turn
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.configuration import (
+    Setting,
+    current_value,
+    write_configuration,
+)
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
+from penncloud.deploy.data_directory.topology import NEW_CLUSTER, Options, add_server, plan_topology
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.deploy.test_topology import all_free
 

@@ -4,9 +4,9 @@ import json
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.cluster_file import from_topology, read, write
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.cluster_file import from_topology, read, write
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.platform.errors import ConfigurationError
 from tests.deploy.test_topology import all_free
 

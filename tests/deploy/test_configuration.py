@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy import configuration
-from penncloud.deploy.configuration import (
+from penncloud.deploy.data_directory import configuration
+from penncloud.deploy.data_directory.configuration import (
     Setting,
     parse_setting,
     public_url,
@@ -19,8 +19,8 @@ from penncloud.deploy.configuration import (
     to_toml,
     write_configuration,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import NEW_CLUSTER, Options, add_server, plan_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import NEW_CLUSTER, Options, add_server, plan_topology
 from penncloud.platform.config import Cluster, Http, Storage, read_file, section
 from penncloud.platform.errors import ConfigurationError
 from tests.deploy.test_topology import all_free

@@ -7,14 +7,14 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.coordinator_keeper import (
+from penncloud.deploy.agents.coordinator_keeper import (
     ASK_INTERVAL_S,
     JOIN_TIMEOUT_S,
     AgentCoordinators,
     CoordinatorKeeper,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import NEW_CLUSTER, Server, remove_server
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import NEW_CLUSTER, Server, remove_server
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.coordinator.messages import NodeInfo, Seats
 from penncloud.store.table import Unavailable

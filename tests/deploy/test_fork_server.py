@@ -10,7 +10,7 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 import penncloud
-from penncloud.deploy.processes import CHANNEL_FD, FORK_SERVER_MODULE
+from penncloud.deploy.agents.processes import CHANNEL_FD, FORK_SERVER_MODULE
 from penncloud.platform.children.fork_server import READY
 
 

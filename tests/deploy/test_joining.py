@@ -4,12 +4,12 @@ from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli.running._growth import dns_advice
-from penncloud.deploy.admission import Checked
-from penncloud.deploy.cloud_configuration import CloudConfiguration, encode
-from penncloud.deploy.configuration import Setting, write_configuration
-from penncloud.deploy.joining import check_directory, clear_directory, plan_machine
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration, encode
+from penncloud.deploy.data_directory.configuration import Setting, write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
+from penncloud.deploy.machines.admission import Checked
+from penncloud.deploy.machines.joining import check_directory, clear_directory, plan_machine
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.client.directory import NodeInfo
 from tests.deploy.test_topology import all_free

@@ -12,20 +12,20 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.cli._main import parser, run_parser
 from penncloud.deploy.child import rotated_log
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.directory_lock import lock_directory
 from penncloud.deploy.systemd_units import SINGLE, Paths, plan_directory, service
-from penncloud.platform.disk_problems import (
+from penncloud.platform.disks.disk_problems import (
     DISK_VARIABLE,
     explained,
     mount_advice,
     require_access,
     require_disk,
 )
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.plain_files import PlainFiles, as_owner_of, replace_file
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.plain_files import PlainFiles, as_owner_of, replace_file
-from penncloud.platform.real_disk import RealDisk
 from penncloud.services.backups.storage.files import Directory, write_file
 
 OWNER = 4711

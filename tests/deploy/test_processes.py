@@ -5,8 +5,8 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.processes import CHILD_MODULE, WORKER_MODULE, find_orphans
+from penncloud.deploy.agents.processes import CHILD_MODULE, WORKER_MODULE, find_orphans
+from penncloud.deploy.data_directory.layout import Layout
 
 
 class FindOrphansTests(SynchronousTestCase):

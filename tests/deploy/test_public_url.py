@@ -5,8 +5,8 @@ from hypothesis import given, settings, strategies
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy import cloud_configuration as shared
-from penncloud.deploy.configuration import (
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.configuration import (
     copy_configuration,
     current_value,
     parse_setting,
@@ -14,10 +14,10 @@ from penncloud.deploy.configuration import (
     restore_configuration,
     write_configuration,
 )
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import NEW_CLUSTER, Options, plan_topology
 from penncloud.deploy.dns.machine import Machine
 from penncloud.deploy.dns.wanted import Wishes, wanted_slots
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import NEW_CLUSTER, Options, plan_topology
 from penncloud.platform.errors import ConfigurationError
 from tests.deploy.test_topology import all_free
 from tests.web.frontend import environment_for

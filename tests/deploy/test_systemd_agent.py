@@ -7,7 +7,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.deploy.agent_client import AgentControl, SupervisedServer
-from penncloud.deploy.systemd_agent import (
+from penncloud.deploy.agents.systemd_agent import (
     SystemctlError,
     SystemdAgent,
     Unit,

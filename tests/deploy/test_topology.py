@@ -3,7 +3,13 @@ from __future__ import annotations
 from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.topology import Options, Topology, in_stop_order, plan_topology, remove_server
+from penncloud.deploy.data_directory.topology import (
+    Options,
+    Topology,
+    in_stop_order,
+    plan_topology,
+    remove_server,
+)
 from penncloud.platform.errors import ConfigurationError
 
 

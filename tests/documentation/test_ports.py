@@ -5,7 +5,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 
 
 class PortTests(SynchronousTestCase):

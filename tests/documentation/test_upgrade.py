@@ -12,7 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.cli.running import install
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.deploy.systemd_units import SERVICES, unit_name
 from tests.documentation.commands import commands
 

@@ -6,7 +6,7 @@ from twisted.internet.task import Clock
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
-from penncloud.platform.sizes import GB
+from penncloud.platform.text.sizes import GB
 from penncloud.services.cloud import Cloud
 from penncloud.store.table import Table
 from tests.harness import environment as repeatable

@@ -202,7 +202,7 @@ _DiskT = TypeVar("_DiskT", bound="MemoryDisk")
 
 
 class MemoryDisk:
-    """Implements `platform.disk.Disk`."""
+    """Implements `platform.disks.disk.Disk`."""
 
     def __init__(
         self,

@@ -7,7 +7,7 @@ from typing import Any
 from attrs import evolve
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import SLICE_S
+from penncloud.platform.scheduling.long_work import SLICE_S
 
 
 class _SlowReactor:

@@ -8,7 +8,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.disk import AppendFile
+from penncloud.platform.disks.disk import AppendFile
 from penncloud.platform.errors import DiskError, DiskFailed, DiskFull
 from tests.harness.memory_disk import Fault, MemoryDisk
 from tests.platform import disk_contract

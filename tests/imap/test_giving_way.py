@@ -8,7 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.syntax import paced_sequence_set, ranges_of
 from penncloud.imap.threads import ThreadFields, format_threads
-from penncloud.platform.long_work import CHUNK_ITEMS
+from penncloud.platform.scheduling.long_work import CHUNK_ITEMS
 from penncloud.services.mail.mailbox import mailbox as mailbox_module
 from tests.harness.environment import environment
 from tests.harness.slices import Slices

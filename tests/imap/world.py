@@ -18,7 +18,7 @@ from penncloud.imap.context import ImapContext
 from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
 from penncloud.platform.config import Imap
-from penncloud.platform.listening import listen, port_of
+from penncloud.platform.connections.listening import listen, port_of
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message.summary import summarize

@@ -23,7 +23,7 @@ from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.mail.authentication.dkim import BodyHash, SigningKey, split_fields
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys

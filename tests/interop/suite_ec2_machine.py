@@ -7,8 +7,8 @@ from pathlib import Path
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
+from penncloud.deploy.data_directory.topology import ROLES
 from penncloud.deploy.systemd_units import SERVICES
-from penncloud.deploy.topology import ROLES
 from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2 import description, machine_files
 from scripts.ec2.cloud import Instance

@@ -4,7 +4,7 @@ import json
 
 from playwright.sync_api import expect
 
-from penncloud.deploy.admission import parse_token
+from penncloud.deploy.machines.admission import parse_token
 from tests.journeys.journey import Journey
 
 

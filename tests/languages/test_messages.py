@@ -10,7 +10,7 @@ from penncloud.platform.i18n import Listed, Locale, Size, Wording, speaking, tr,
 from penncloud.platform.i18n.catalogues import PSEUDO, read_catalogue
 from penncloud.platform.i18n.formats import date_text, first_weekday, number_text
 from penncloud.platform.i18n.locales import choose_locale
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.base.notifications import Notification, shortened
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.rendering import create_templates, in_language

@@ -11,7 +11,7 @@ from twisted.internet.tcp import Connection
 from penncloud.lb.node import LbNode
 from penncloud.lb.proxy import RESPONSE_TIMEOUT_S
 from penncloud.platform.config import Cluster, Http, Lb
-from penncloud.platform.local_servers import LocalServers
+from penncloud.platform.environment import LocalServers
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.store.client.directory import NodeInfo
 from penncloud.web.core.errors import AccessEnded, ClientGone

@@ -15,7 +15,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Lb
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.process import real_environment
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud

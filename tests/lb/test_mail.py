@@ -20,11 +20,10 @@ from zope.interface import implementer
 
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Imap, Lb
-from penncloud.platform.environment import Environment
-from penncloud.platform.listening import PausedPorts, port_of
-from penncloud.platform.local_servers import LocalServers
+from penncloud.platform.connections.listening import PausedPorts, port_of
+from penncloud.platform.connections.proxy_protocol import listen_for_balancers
+from penncloud.platform.environment import Environment, LocalServers
 from penncloud.platform.process import real_environment
-from penncloud.platform.proxy_protocol import listen_for_balancers
 from penncloud.platform.tls import Credentials, ServerCertificate, UnverifiedTls, peer_of
 from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo

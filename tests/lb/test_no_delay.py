@@ -6,7 +6,7 @@ from twisted.internet.protocol import Factory, Protocol
 from twisted.trial.unittest import TestCase
 
 from penncloud.lb.connections import FrontendConnection
-from penncloud.platform.listening import listen, port_of
+from penncloud.platform.connections.listening import listen, port_of
 from penncloud.rpc.endpoints import client_endpoint, connect
 
 

@@ -13,8 +13,8 @@ from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.http.request_url import request_url
 from penncloud.platform.process import real_environment
-from penncloud.platform.request_url import request_url
 from tests.certificates import TestAuthority
 from tests.harness.ipv6 import NO_IPV6
 from tests.harness.memory_directory import MemoryDirectory

@@ -24,9 +24,9 @@ from penncloud.lb.site import (
     requested_host,
     url_at,
 )
-from penncloud.platform.connection_table import ConnectionTable
-from penncloud.platform.http_head import Head
-from penncloud.platform.http_server import IDLE_S
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.http.http_head import Head
+from penncloud.platform.http.http_server import IDLE_S
 from tests.lb.test_frontends import http
 
 

@@ -12,7 +12,7 @@ from threading import Thread
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.libraries import locked_versions
+from penncloud.platform.releases import locked_versions
 from tests.packaging.builds import ROOT
 
 BROWSER = json.loads((ROOT / "package.json").read_text())["dependencies"]

@@ -22,8 +22,8 @@ from twisted.web.server import Site
 from twisted.web.static import Data
 
 from penncloud.imap.connection import Connection
-from penncloud.platform.connection_table import ConnectionTable
-from penncloud.platform.http_server import ClientSite
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.http.http_server import ClientSite
 from penncloud.smtp.rspamd import Rspamd
 from penncloud.store.coordinator.text_protocol import TextProtocol
 from penncloud.store.lsm.bloom import probe_of

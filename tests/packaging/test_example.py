@@ -9,8 +9,8 @@ from pathlib import Path
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.addresses import LOOPBACK
 from penncloud.platform.config import SECTIONS, read_file, section
-from penncloud.platform.networks import LOOPBACK
 
 EXAMPLE = Path(__file__).parent.parent.parent / "etc" / "penncloud.example.toml"
 

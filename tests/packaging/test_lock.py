@@ -10,7 +10,7 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.libraries import LOCK, locked_versions
+from penncloud.platform.releases import LOCK, locked_versions
 from tests.packaging.builds import ROOT, run
 
 _PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]

@@ -17,7 +17,7 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.libraries import LOCK, locked_versions, outdated_libraries
+from penncloud.platform.releases import LOCK, locked_versions, outdated_libraries
 from tests.packaging.builds import PIP, ROOT, run, wheel
 from tests.packaging.test_lock import REQUIREMENTS
 
@@ -67,7 +67,7 @@ for module in pkgutil.walk_packages(penncloud.__path__, "penncloud."):
 """
 _OUTDATED = """
 import sys
-from penncloud.platform.libraries import outdated_libraries
+from penncloud.platform.releases import outdated_libraries
 print(*outdated_libraries(sys.path))
 """
 

@@ -11,7 +11,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from penncloud.platform import confinement
+from penncloud.platform.children import confinement
 from penncloud.services.previews import render_child
 from penncloud.services.previews.libreoffice import find_installation
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from attrs import define, field
 
-from penncloud.platform.supervisor import ProcessExit, Signal
+from penncloud.platform.children.supervisor import ProcessExit, Signal
 
 
 @define

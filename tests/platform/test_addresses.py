@@ -9,9 +9,9 @@ from penncloud.platform.addresses import (
     require_loopback,
     url_host,
 )
-from penncloud.platform.connection_table import client_key
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.request_url import request_url
+from penncloud.platform.http.request_url import request_url
 from penncloud.web.core.security import HostNames, host_name
 
 

@@ -7,7 +7,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 import penncloud
-from penncloud.platform.async_iterators import next_or_none
+from penncloud.platform.scheduling.awaiting import next_or_none
 
 
 class NextOrNoneTests(SynchronousTestCase):

@@ -1,7 +1,7 @@
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.cache import ENTRY_BYTES, Budget, Cache, memoized
-from penncloud.platform.metrics import process_registry
+from penncloud.platform.monitoring.metrics import process_registry
 
 
 class CacheTests(SynchronousTestCase):

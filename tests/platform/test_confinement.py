@@ -7,8 +7,8 @@ from unittest import skipIf
 from PIL import Image
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.confinement import missing_mechanisms
-from penncloud.platform.python_children import python_command
+from penncloud.platform.children.commands import python_command
+from penncloud.platform.children.confinement import missing_mechanisms
 from tests.platform.confined_child import attempts
 from tests.processes.cluster import program_environment
 from tests.services.previews.office_files import CANNOT_CONVERT, DRAWING

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.connection_table import ConnectionTable, client_key
+from penncloud.platform.connections.connection_table import ConnectionTable, client_key
 
 
 class ConnectionTableTests(SynchronousTestCase):

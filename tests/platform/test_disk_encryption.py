@@ -2,7 +2,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.disk_encryption import DiskEncryption
+from penncloud.platform.disks.disk_encryption import DiskEncryption
 
 
 class DiskEncryptionTests(SynchronousTestCase):

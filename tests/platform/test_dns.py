@@ -9,8 +9,8 @@ from twisted.internet.defer import CancelledError, Deferred, DeferredList
 from twisted.names.dns import A
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform import dns, name_servers, resolver
-from penncloud.platform.dns import DnsClient, LookupFailed, NoSuchName, configured_resolver
+from penncloud.platform.dns import lookups, name_servers, resolver
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed, NoSuchName, configured_resolver
 from tests.platform.name_server import NameServer, Network
 
 RECORD = "x.org A 192.0.2.1"
@@ -27,8 +27,8 @@ class NameServerCase(TestCase):
         self.serve(self.second, "127.0.0.2", self.port)
         self.resolv_conf = Path(self.mktemp())
         self.resolv_conf.write_text("nameserver 127.0.0.1\nnameserver 127.0.0.2\n")
-        self.patch(dns, "RESOLV_CONF", self.resolv_conf)
-        self.patch(dns, "DNS_PORT", self.port)
+        self.patch(lookups, "RESOLV_CONF", self.resolv_conf)
+        self.patch(lookups, "DNS_PORT", self.port)
         self.dns = DnsClient(configured_resolver(self.network))
 
     def serve(self, server, host, port):
@@ -238,8 +238,8 @@ class ConfigurationTests(NameServerCase):
         self.first.lines = ["x.org A 127.0.1.1"]
         upstream = Path(self.mktemp())
         upstream.write_text("nameserver 127.0.0.2\n")
-        self.patch(dns, "RESOLVED_ADDRESS", "127.0.0.1")
-        self.patch(dns, "RESOLVED_CONF", upstream)
+        self.patch(lookups, "RESOLVED_ADDRESS", "127.0.0.1")
+        self.patch(lookups, "RESOLVED_CONF", upstream)
         self.assertEqual(await self.look_up(), [IPv4Address("127.0.1.1")])
         self.dns.resolver = configured_resolver(self.network, is_public=True)
         self.assertEqual(await self.look_up(), FOUND)

@@ -12,10 +12,10 @@ from twisted.internet.selectreactor import SelectReactor
 from twisted.internet.testing import MemoryReactor
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.topology import is_port_free
+from penncloud.deploy.data_directory.topology import is_port_free
+from penncloud.platform.connections.floating_ports import FloatingPorts, announce_floating
+from penncloud.platform.connections.listening import accept_from, hold_port, listen
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.floating_ports import FloatingPorts, announce_floating
-from penncloud.platform.listening import accept_from, hold_port, listen
 from tests.harness.ipv6 import NO_IPV6
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
 from tests.processes.hosts import NetworkThread

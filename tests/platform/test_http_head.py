@@ -8,7 +8,13 @@ from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase
 from twisted.web.http import HTTPChannel
 
-from penncloud.platform.http_head import MAX_HEADERS, MAX_LINE_BYTES, Head, HeadParser, InvalidHead
+from penncloud.platform.http.http_head import (
+    MAX_HEADERS,
+    MAX_LINE_BYTES,
+    Head,
+    HeadParser,
+    InvalidHead,
+)
 
 GET = b"GET / HTTP/1.1\r\n"
 LINES = [

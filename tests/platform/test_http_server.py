@@ -12,8 +12,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from twisted.web.resource import Resource
 from twisted.web.server import NOT_DONE_YET
 
-from penncloud.platform.connection_table import ConnectionTable
-from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.http.http_server import ClientChannel, ClientSite
 
 GET = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 POST = b"POST / HTTP/1.1\r\nHost: a\r\n"

@@ -8,7 +8,8 @@ from twisted.logger import LogEvent, Logger, LogLevel
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform import json_log, tracing
+from penncloud.platform import json_log
+from penncloud.platform.monitoring import tracing
 
 
 class JsonLogTests(SynchronousTestCase):

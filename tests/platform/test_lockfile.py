@@ -5,8 +5,8 @@ import os
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.errors import DirectoryLocked
-from penncloud.platform.lockfile import DirectoryLock
 
 
 class LockTests(SynchronousTestCase):

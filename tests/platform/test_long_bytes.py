@@ -4,8 +4,8 @@ from itertools import product
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform import long_bytes
-from penncloud.platform.long_bytes import count_byte, find_bytes, join_pieces, pieces_of
+from penncloud.platform.scheduling import long_bytes
+from penncloud.platform.scheduling.long_bytes import count_byte, find_bytes, join_pieces, pieces_of
 
 DATA = b"ab\n--c\n\n-\n--de\n-"
 

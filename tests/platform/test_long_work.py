@@ -11,7 +11,7 @@ from twisted.internet.protocol import Factory, Protocol
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.long_work import (
+from penncloud.platform.scheduling.long_work import (
     CHUNK_ITEMS,
     MAX_WAIT_S,
     SLICE_S,
@@ -20,7 +20,7 @@ from penncloud.platform.long_work import (
     paced_sorted,
     sorted_in_runs,
 )
-from penncloud.platform.prompt_reactor import PromptReactor
+from penncloud.platform.scheduling.prompt_reactor import PromptReactor
 from tests.harness.environment import environment
 from tests.harness.slices import Slices
 

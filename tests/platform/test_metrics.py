@@ -10,7 +10,7 @@ from twisted.internet.testing import StringTransport
 from twisted.logger import ILogObserver, LogEvent, globalLogPublisher
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.metrics import (
+from penncloud.platform.monitoring.metrics import (
     Family,
     exposition,
     families_of,

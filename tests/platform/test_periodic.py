@@ -5,7 +5,7 @@ from itertools import pairwise
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.periodic import MAX_SHIFT, Periodic
+from penncloud.platform.scheduling.periodic import MAX_SHIFT, Periodic
 
 
 class PeriodicTests(SynchronousTestCase):

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.disks.plain_files import PlainFiles, replace_file
 from penncloud.platform.errors import DiskError, DiskFull
-from penncloud.platform.plain_files import PlainFiles, replace_file
 
 
 class PlainFilesTests(SynchronousTestCase):

@@ -13,7 +13,7 @@ from twisted.python import context, log
 from twisted.trial.unittest import SynchronousTestCase
 from zope.interface import implementer
 
-from penncloud.platform.prompt_reactor import PromptReactor
+from penncloud.platform.scheduling.prompt_reactor import PromptReactor
 
 # Stop the reactor if the expected event never happens.
 _WITHIN_S = 60.0

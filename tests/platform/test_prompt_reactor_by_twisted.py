@@ -31,7 +31,7 @@ def _ours() -> dict[str, type[SynchronousTestCase]]:
                 continue
             (builder, _) = case.__bases__
             attributes: dict[str, Any] = {
-                "_reactors": ["penncloud.platform.prompt_reactor.PromptReactor"],
+                "_reactors": ["penncloud.platform.scheduling.prompt_reactor.PromptReactor"],
                 "timeout": _WITHIN_S,
             }
             for test, why in _SKIPPED.items():

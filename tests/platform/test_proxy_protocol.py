@@ -11,7 +11,7 @@ from twisted.internet.testing import StringTransport
 from twisted.protocols.haproxy._v2parser import V2Parser
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.proxy_protocol import (
+from penncloud.platform.connections.proxy_protocol import (
     ForwardedConnections,
     InvalidHeader,
     ProxyHeader,

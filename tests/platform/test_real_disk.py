@@ -9,8 +9,8 @@ from typing import TypeVar
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred, gatherResults
 
+from penncloud.platform.disks.real_disk import RealDisk, SystemCalls
 from penncloud.platform.errors import DiskError, DiskFailed, DiskFull
-from penncloud.platform.real_disk import RealDisk, SystemCalls
 from tests.platform import disk_contract
 
 _T = TypeVar("_T")

@@ -6,7 +6,7 @@ import socket
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.service_manager import ServiceManager
+from penncloud.platform.monitoring.service_manager import ServiceManager
 
 
 class ServiceManagerTests(SynchronousTestCase):

@@ -4,7 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size, quota_text
+from penncloud.platform.text.sizes import GB, BadSize, parse_quota, parse_size, quota_text
 
 quick = settings(max_examples=200, derandomize=True, deadline=None, database=None)
 

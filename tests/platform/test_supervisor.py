@@ -9,7 +9,12 @@ from twisted.logger import ILogObserver, LogEvent, globalLogPublisher
 from twisted.trial.unittest import SynchronousTestCase
 from zope.interface import implementer
 
-from penncloud.platform.supervisor import ProcessExit, RestartPolicy, State, SupervisedProcess
+from penncloud.platform.children.supervisor import (
+    ProcessExit,
+    RestartPolicy,
+    State,
+    SupervisedProcess,
+)
 from tests.platform.fake_process import FakeLauncher
 
 POLICY = RestartPolicy(restart_first_s=1.0, restart_longest_s=10.0, steady_s=60.0, stop_wait_s=5.0)

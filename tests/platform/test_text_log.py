@@ -6,7 +6,7 @@ from twisted.logger import Logger, LogPublisher, textFileLogObserver
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.text_log import text_log
+from penncloud.platform.monitoring.text_log import text_log
 
 
 class TextLogTests(SynchronousTestCase):

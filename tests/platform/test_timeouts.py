@@ -11,7 +11,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 from txaio.tx import config
 
-from penncloud.platform.timeouts import Timeout
+from penncloud.platform.connections.timeouts import Timeout
 
 QUARTERS = st.integers(1, 40).map(lambda n: n / 4)
 

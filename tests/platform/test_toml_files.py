@@ -10,10 +10,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import parse_setting
+from penncloud.deploy.data_directory.configuration import parse_setting
 from penncloud.platform.config import cluster_section, read_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.typed_text import read_stdin_line
+from penncloud.platform.text.typed_text import read_stdin_line
 from penncloud.taps._options import role_options
 
 TEXT = '# Büro \u2013 “main”\n[cluster]\ndomain = "münchen.test"\n[http]\nadmin_password = "Grüße “€”"\n'

@@ -26,10 +26,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from penncloud.deploy import cluster_file
-from penncloud.deploy.cluster_file import ClusterFile
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.processes import find_orphans
+from penncloud.deploy.agents.processes import find_orphans
+from penncloud.deploy.data_directory import cluster_file
+from penncloud.deploy.data_directory.cluster_file import ClusterFile
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Coordinator
 from tests import IS_TEST_RUN
 from tests.processes.forked_python import start_python
@@ -48,7 +48,12 @@ _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", 
 # Commands that may keep running as the agent. With --detach, they leave that to a child.
 _STARTING = ("agent", "join", "setup", "up")
 # `penncloud join` has no option for their number.
-_NO_WORKERS = "from penncloud.deploy import configuration; configuration._MAX_WORKERS = 0"
+_NO_WORKERS = """
+try:
+    from penncloud.deploy.data_directory import configuration
+except ImportError:  # 0.5 and earlier
+    from penncloud.deploy import configuration
+configuration._MAX_WORKERS = 0"""
 _MAIN = "from penncloud.cli import main; main()"
 
 

@@ -25,7 +25,8 @@ from jinja2 import FileSystemBytecodeCache
 from twisted.internet.process import Process
 
 import penncloud
-from penncloud.deploy import fork_server, processes
+from penncloud.deploy import fork_server
+from penncloud.deploy.agents import processes
 from penncloud.platform.process import loading_code, set_command_line
 
 _REACTOR = "twisted.internet.reactor"

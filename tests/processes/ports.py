@@ -11,7 +11,7 @@ import socket
 from collections import deque
 from collections.abc import Sequence
 
-from penncloud.deploy.topology import Options, Topology, plan_topology
+from penncloud.deploy.data_directory.topology import Options, Topology, plan_topology
 
 # A cloud's SMTP port is this far above its base port. Tests may use the ports between them.
 SMTP_OFFSET = 29

@@ -16,7 +16,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.process import ProcessReader
 from twisted.python.failure import Failure
 
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from tests.processes.cluster import ROOT, program_environment
 from tests.processes.forked_python import start_python
 from tests.waiting import PATIENCE_S

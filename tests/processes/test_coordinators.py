@@ -15,7 +15,7 @@ from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.real_disk import RealDisk
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.rpc.registration import Identity, Registration
 from penncloud.store.client.directory import ClusterView, CoordinatorClient
 from penncloud.store.coordinator.commands import Command, SetEnabled

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.real_disk import RealDisk
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.store.lsm import tool
 from penncloud.store.placement.tablets import row_hash
 from tests.processes.cluster import DEFAULT_HEARTBEATS, RunningCluster

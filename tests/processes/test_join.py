@@ -13,8 +13,12 @@ from pathlib import Path
 from attrs import evolve
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
-from penncloud.deploy.topology import remove_server
+from penncloud.deploy.data_directory.configuration import (
+    read_cluster,
+    read_topology,
+    write_configuration,
+)
+from penncloud.deploy.data_directory.topology import remove_server
 from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
 from tests.disasters import disaster

@@ -11,7 +11,7 @@ from imapclient import IMAPClient
 from imapclient.exceptions import IMAPClientAbortError
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.cluster_file import ServerEntry
+from penncloud.deploy.data_directory.cluster_file import ServerEntry
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.ports import free_ports
 from tests.waiting import PATIENCE_S

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from tests.disasters import disaster
 from tests.packaging.builds import unpacked
 from tests.processes.cluster import ROOT

@@ -14,7 +14,7 @@ from twisted.internet.protocol import Factory, Protocol
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.tls import Credentials
 from penncloud.rpc.endpoints import internal_endpoint
 from penncloud.store.client.cluster_table import ClusterTable

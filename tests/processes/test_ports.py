@@ -8,7 +8,7 @@ from collections import Counter
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from tests.compatibility.make_release_data import RELEASES
 from tests.processes import ports
 from tests.processes.cluster import program_environment

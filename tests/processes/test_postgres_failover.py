@@ -14,7 +14,7 @@ from twisted.internet.defer import Deferred, gatherResults
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy.configuration import current_value
+from penncloud.deploy.data_directory.configuration import current_value
 from penncloud.platform.process import real_environment
 from penncloud.store.client.postgres_table import PostgresTable
 from tests.disasters import disaster

@@ -12,7 +12,7 @@ import psycopg
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.cloud_access import read_records_key
-from penncloud.deploy.configuration import current_value
+from penncloud.deploy.data_directory.configuration import current_value
 from tests.disasters import disaster
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import ROOT

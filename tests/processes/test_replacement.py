@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import imaplib
+import re
 import smtplib
 import socket
 import ssl
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.configuration import current_value
+from penncloud.deploy.data_directory.configuration import current_value
 from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.cluster import DEFAULT_HEARTBEATS, TIMERS
@@ -25,7 +26,7 @@ WRONG_CLOCK = "import time; real = time.time; time.time = lambda: real() + 86400
 
 def killed_at(function):
     """Return code with which the process dies when it calls a function of `penncloud.deploy`."""
-    module = "penncloud.deploy." + function.partition(".")[0]
+    module = "penncloud.deploy." + re.sub(r"(\.[A-Z]\w*)?\.\w+$", "", function)
     return f"import os, {module}; penncloud.deploy.{function} = lambda *_: os._exit(9)"
 
 
@@ -94,7 +95,10 @@ class LoopbackTests(SynchronousTestCase):
     def test_a_killed_join_is_repeated_or_completed(self):
         first, second = self.machines.up("--single"), self.machines.new()
         join = ("join", first.invite(), "--detach", *second.options)
-        for step in ("joining.write_configuration", "cloud_configuration.apply_configuration"):
+        for step in (
+            "machines.joining.write_configuration",
+            "data_directory.cloud_configuration.apply_configuration",
+        ):
             second.run(*join, before=killed_at(step), expect=9)
             self.assertIn("run the same command again", second.run("up", "--detach", expect=2))
         second.run(*join, before=killed_at("local_cluster.LocalCluster.start"), expect=9)

@@ -12,7 +12,7 @@ from typing import Any
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.disks.lockfile import DirectoryLock
 from tests.certificates import TestAuthority
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_ports

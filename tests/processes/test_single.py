@@ -9,7 +9,7 @@ from urllib.request import urlopen
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli.demo.samples import PASSWORD
-from penncloud.deploy.processes import find_orphans
+from penncloud.deploy.agents.processes import find_orphans
 from tests.processes.cluster import CommandFailed, RunningCluster, program_environment
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until

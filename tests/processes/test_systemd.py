@@ -12,8 +12,8 @@ import pillow_heif
 from PIL import Image
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.configuration import to_toml
-from penncloud.platform import confinement
+from penncloud.deploy.data_directory.configuration import to_toml
+from penncloud.platform.children import confinement
 from tests.platform.test_confinement import picture
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports, port_options

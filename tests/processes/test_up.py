@@ -10,7 +10,7 @@ from urllib.request import urlopen
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.processes import FORK_SERVER_MODULE, find_orphans
+from penncloud.deploy.agents.processes import FORK_SERVER_MODULE, find_orphans
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports
 from tests.waiting import PATIENCE_S, wait_until

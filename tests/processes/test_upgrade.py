@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.long import IS_LONG
 from tests.packaging.builds import unpacked

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.disasters import disaster
 from tests.packaging.builds import unpacked

@@ -19,10 +19,10 @@ from twisted.web.http_headers import Headers
 from penncloud.imap.context import ImapContext
 from penncloud.imap.node import ImapServer
 from penncloud.imap.open_connections import ImapConnections
-from penncloud.platform import outside_http
 from penncloud.platform.config import Http, Imap, Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.http import outside_http
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.previews import images, texts
 from penncloud.smtp.inbound_delivery import InboundDelivery

@@ -12,7 +12,7 @@ from twisted.internet.testing import MemoryReactorClock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
-from penncloud.platform.listening import listen
+from penncloud.platform.connections.listening import listen
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.errors import CallFailed, Disconnected

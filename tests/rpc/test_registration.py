@@ -12,8 +12,8 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.platform.config import Cluster, Storage
+from penncloud.platform.connections.listening import listen
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.listening import listen
 from penncloud.rpc.errors import CallFailed, Disconnected
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import (

@@ -12,7 +12,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import IdleQueue
+from penncloud.platform.scheduling.long_work import IdleQueue
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.sharing import NOTICE_LIMIT

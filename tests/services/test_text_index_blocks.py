@@ -4,7 +4,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.text_index.index import TextIndex
-from penncloud.services.base.text_index.terms import only
+from penncloud.services.base.text_index.segments import only
 from penncloud.services.files.search.word_index import WORD_ROWS
 from tests.harness.costs import CountingTable
 from tests.web.frontend import environment_for

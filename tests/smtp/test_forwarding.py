@@ -9,7 +9,7 @@ from attrs import evolve
 from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
 from msgspec.structs import replace
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.addresses.destinations import MembersOnly

@@ -5,7 +5,7 @@ from __future__ import annotations
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.cache import ENTRY_BYTES
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage

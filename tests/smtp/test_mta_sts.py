@@ -12,8 +12,8 @@ from twisted.trial.unittest import SynchronousTestCase, TestCase
 from twisted.web.http_headers import Headers
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
-from penncloud.platform.outside_http import Answer, Outside, RequestFailed
+from penncloud.platform.dns.lookups import DnsClient
+from penncloud.platform.http.outside_http import Answer, Outside, RequestFailed
 from penncloud.services.mail.authentication.sts_policies import Policy, parse_policy, parse_record
 from penncloud.smtp.mta_sts import FETCH_TIMEOUT_S, PolicyFinder
 from penncloud.smtp.relay import Relay

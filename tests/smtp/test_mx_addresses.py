@@ -2,7 +2,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.smtp.mx import MAX_ADDRESSES, MailRouter
 from tests.harness.environment import environment
 from tests.services.dns_zone import Zone

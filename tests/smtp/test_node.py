@@ -17,8 +17,8 @@ from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import SkipTest, TestCase
 
 from penncloud.platform.config import Cluster, Smtp
+from penncloud.platform.connections.listening import PortTaken, port_of
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.listening import PortTaken, port_of
 from penncloud.services.cluster.certificates import PublicCertificate
 from penncloud.smtp.node import TAKEOVER_INTERVAL_S, SmtpNode, StandbyPort
 from tests.certificates import TestAuthority

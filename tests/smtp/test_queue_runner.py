@@ -13,7 +13,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.authentication.dkim import BodyHash
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys

@@ -15,7 +15,7 @@ from aiosmtpd.smtp import AuthResult
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.smtp import relay
 from penncloud.smtp.client import Reply, Transaction

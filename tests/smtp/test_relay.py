@@ -14,7 +14,7 @@ from twisted.names.error import AuthoritativeDomainError
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.smtp.client import ClientSession, Content, Reply, Timeouts, Transaction
 from penncloud.smtp.mx import MailRouter, NoRoute
 from penncloud.smtp.relay import Relay

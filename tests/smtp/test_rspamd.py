@@ -9,7 +9,7 @@ from twisted.internet import reactor as _reactor
 from twisted.internet.protocol import Factory, Protocol
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity.accounts import Accounts

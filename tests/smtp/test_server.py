@@ -19,10 +19,10 @@ from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import IdleQueue
-from penncloud.platform.sizes import GB
+from penncloud.platform.scheduling.long_work import IdleQueue
+from penncloud.platform.text.sizes import GB
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer
 from penncloud.store.server.space import SMALL_BYTES

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.mail.authentication.dkim import BodyHash
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys
 from penncloud.smtp.signer import Signer

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.platform.config import Cluster, Role
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud

@@ -16,8 +16,8 @@ from twisted.internet.threads import blockingCallFromThread, deferToThread
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
-from penncloud.platform.listening import listen, port_of
+from penncloud.platform.connections.listening import listen, port_of
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.addresses.aliases import Aliases
 from penncloud.smtp.inbound_delivery import InboundDelivery

@@ -9,7 +9,7 @@ from pathlib import Path
 from twisted.internet.endpoints import TCP4ClientEndpoint, connectProtocol
 from twisted.internet.task import deferLater
 
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.tls import ServerCertificate, UnverifiedTls
 from penncloud.smtp.client import ClientSession, Timeouts
 from tests.certificates import TestAuthority

@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry, generate_latest
 
-from penncloud.deploy.configuration import parse_setting
+from penncloud.deploy.data_directory.configuration import parse_setting
 from penncloud.platform.config import Smtp
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.health.mail_findings import HIDDEN_WARN_S, check_trust

@@ -12,7 +12,7 @@ _STORAGE_SERVER = [
 ]
 _FEATURES = ["penncloud.services.cloud", "penncloud.services.mail.mailbox", "imapclient"]
 _PAGES = ["penncloud.web", "klein", "jinja2"]
-_AGENT = ["penncloud.deploy.agent", "penncloud.services.common", "treq"]
+_AGENT = ["penncloud.deploy.agents.agent", "penncloud.services.common", "treq"]
 # Few requests need these, so the functions that use them import them.
 _RARE_LIBRARIES = [
     "acme",

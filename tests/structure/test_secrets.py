@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.machine_secrets import MachineSecrets
+from penncloud.deploy.machines.machine_secrets import MachineSecrets
 from penncloud.platform.config import SECRET_KEYS, SECTIONS
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.health.thefts import Thefts

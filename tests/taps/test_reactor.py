@@ -7,7 +7,7 @@ import sys
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.python_children import child_environment
+from penncloud.platform.children.commands import child_environment
 
 # What twistd does before it starts a role; this process has a reactor already.
 _PROGRAM = """

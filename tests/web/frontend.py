@@ -21,7 +21,7 @@ from twisted.web.client import Agent, HTTPConnectionPool
 from werkzeug.routing import Map, Rule
 
 from penncloud.platform.config import Cluster, Http
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
 from penncloud.web import server as web_server

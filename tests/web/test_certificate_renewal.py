@@ -16,7 +16,7 @@ from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster, Http
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.services.cluster.certificate_windows import parse_retry_after
 from penncloud.services.cluster.certificates import read_renewal_state

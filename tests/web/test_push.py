@@ -16,10 +16,10 @@ from twisted.web.resource import Resource
 from twisted.web.server import NOT_DONE_YET, Site
 
 from penncloud.platform.config import Http
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
+from penncloud.platform.http.outside_http import Outside
 from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.catalogues import PSEUDO
-from penncloud.platform.outside_http import Outside
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import Current, Kind, Notification, Source
 from penncloud.services.base.records import valid_until

@@ -13,10 +13,10 @@ from twisted.internet.testing import MemoryReactorClock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.children.supervisor import GRACE_S
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.metrics import Family
-from penncloud.platform.supervisor import GRACE_S
+from penncloud.platform.monitoring.metrics import Family
 from penncloud.web.workers import (
     REPORT_INTERVAL_S,
     REPORT_TIMEOUT_S,

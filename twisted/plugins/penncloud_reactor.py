@@ -4,6 +4,6 @@ from twisted.application.reactors import Reactor
 
 prompt = Reactor(
     "prompt",
-    "penncloud.platform.prompt_reactor",
+    "penncloud.platform.scheduling.prompt_reactor",
     "epoll(7) with fewer system calls for small responses",
 )

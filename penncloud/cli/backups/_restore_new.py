@@ -15,14 +15,14 @@ from collections.abc import Callable
 from typing import Final
 
 from penncloud.cli.running.up import mail_domain
-from penncloud.deploy import cloud_configuration as shared
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.saved_setup import SavedSetup
-from penncloud.deploy.topology import PORT_OPTIONS, is_port_free
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
+from penncloud.deploy.data_directory.topology import PORT_OPTIONS, is_port_free
 from penncloud.platform.addresses import is_loopback, is_wildcard, normal_host
+from penncloud.platform.children.commands import child_environment, python_command
+from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.python_children import child_environment, python_command
 
 _OPTIONS: Final = ("domain", "host", "advertise", "base_port", "smtp_port", "single", "set")
 

@@ -9,9 +9,9 @@ from typing import Final
 
 from penncloud.cli._cluster import get_cluster
 from penncloud.cli._progress import Progress
-from penncloud.deploy.backup_host import BackupHost
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.saved_setup import SavedSetup
+from penncloud.deploy.agents.backup_host import BackupHost
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError

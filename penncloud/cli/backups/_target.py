@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from penncloud.cli._command import read_input
+from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import sync_directory
-from penncloud.platform.typed_text import decode_typed
+from penncloud.platform.text.typed_text import decode_typed
 from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.storage.repository import Repository

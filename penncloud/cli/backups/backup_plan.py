@@ -28,7 +28,7 @@ from penncloud.cli.backups._target import (
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import end_with_parent
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.plan import HOURS, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.plans import BackupStatus, NoPlan

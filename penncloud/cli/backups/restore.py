@@ -35,9 +35,9 @@ from penncloud.cli.backups._source import open_confirmations
 from penncloud.cli.backups._target import add_target_options, open_repository, plan_target
 from penncloud.cli.running import _configuration
 from penncloud.cli.running._questions import optional_input
-from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.agent_client import AgentControl
-from penncloud.deploy.saved_setup import SavedSetup
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed, RpcError

@@ -13,7 +13,7 @@ from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._progress import ImportProgress
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.chat.posting.attachments import StoredFile
 from penncloud.services.chat.slack.export import Export
 from penncloud.services.chat.slack.importer import Importer, Report

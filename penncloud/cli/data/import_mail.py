@@ -18,7 +18,7 @@ from penncloud.cli.data._import_contacts import add_contacts_command
 from penncloud.cli.data._import_slack import add_slack_command
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.typed_text import read_stdin_line
+from penncloud.platform.text.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.imap import ImapAccount

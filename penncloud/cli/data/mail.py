@@ -25,7 +25,7 @@ from penncloud.cli._connector import connector_of
 from penncloud.cli._servers import http_section, smtp_section
 from penncloud.cli.data import _mail_rules
 from penncloud.platform.config import parse_address
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import read_dns_report

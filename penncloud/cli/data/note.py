@@ -17,7 +17,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
-from penncloud.platform.terminal_text import exact
+from penncloud.platform.text.terminal_text import exact
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.contents.text_formats import StoredText
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, NoteAdministration, check_size

@@ -26,9 +26,9 @@ from penncloud.cli._command import (
 )
 from penncloud.cli._servers import http_section, smtp_section
 from penncloud.cli._thefts import public_dns, thefts_of
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import SECTIONS, Cluster, read_file, section
-from penncloud.platform.disk_encryption import DiskEncryption
+from penncloud.platform.disks.disk_encryption import DiskEncryption
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect

@@ -19,10 +19,10 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.real_disk import RealDisk
 from penncloud.services.formats.times import utc_time
 from penncloud.store.lsm import tool
 from penncloud.store.lsm.entry import PutEffect

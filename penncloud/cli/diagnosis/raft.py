@@ -16,8 +16,8 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.real_disk import RealDisk
 from penncloud.store.coordinator.raft_driver import describe
 from penncloud.store.coordinator.raft_store import PersistentState, inspect
 from penncloud.store.coordinator.state_machine import StateMachine

@@ -24,9 +24,9 @@ from penncloud.cli._command import (
     format_table,
 )
 from penncloud.cli._progress import Progress
+from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.plain_files import sync_directory
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.base.declarations import Inheritance
 from penncloud.services.cloud import Cloud
 from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus, NotConfirmed

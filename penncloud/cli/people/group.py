@@ -17,7 +17,7 @@ from penncloud.cli._command import (
 )
 from penncloud.cli.people._leaving import add_delete_options, delete_group
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.sizes import parse_quota, quota_text, size_text
+from penncloud.platform.text.sizes import parse_quota, quota_text, size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.administration import public_group
 

@@ -18,8 +18,8 @@ from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.cli.people._joining import add_import_command
 from penncloud.cli.people._leaving import add_user_commands
 from penncloud.cli.people._profile import add_profile_command
-from penncloud.platform.sizes import GB, parse_quota, quota_text
-from penncloud.platform.typed_text import read_password
+from penncloud.platform.text.sizes import GB, parse_quota, quota_text
+from penncloud.platform.text.typed_text import read_password
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account

@@ -14,13 +14,13 @@ from typing import Final, TypeGuard
 from twisted.internet.task import deferLater
 
 from penncloud.cli._command import actor
-from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.cloud_configuration import CloudConfiguration
-from penncloud.deploy.configuration import parse_setting
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
+from penncloud.deploy.data_directory.configuration import parse_setting
 from penncloud.platform.config import SECTIONS
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.typed_text import read_stdin_line
+from penncloud.platform.text.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
 from penncloud.services.formats.addresses import BadAddress, parse_address

@@ -11,8 +11,8 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 
 from penncloud.cli._command import print_line
-from penncloud.deploy.configuration import current_value, read_cluster
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import current_value, read_cluster
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.addresses import is_loopback, is_public, parse_ip
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster.dns_report import read_dns_report

@@ -26,19 +26,23 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
-from penncloud.deploy import machine_removal as removal
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.hand_over import hand_over
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import (
+    read_cluster,
+    read_topology,
+    write_configuration,
+)
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Topology
+from penncloud.deploy.machines import machine_removal as removal
+from penncloud.deploy.machines.directory_lock import lock_directory
+from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.systemd_units import enabled_unit
-from penncloud.deploy.topology import Topology
+from penncloud.platform.children.commands import child_environment, python_command
+from penncloud.platform.disks.plain_files import as_owner_of
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.plain_files import as_owner_of
-from penncloud.platform.python_children import child_environment, python_command
-from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity

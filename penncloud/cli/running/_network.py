@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from penncloud.cli._command import print_line
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.network_check import check_network
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.network_check import check_network
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 

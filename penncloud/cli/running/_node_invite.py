@@ -16,10 +16,10 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.deploy.topology import HOW_TO_OPEN
+from penncloud.deploy.data_directory.topology import HOW_TO_OPEN
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.typed_text import read_password
+from penncloud.platform.text.typed_text import read_password
 from penncloud.services.cluster.machine_invitations import (
     DEFAULT_MINUTES,
     MAX_MINUTES,

@@ -14,10 +14,10 @@ from twisted.internet.defer import Deferred
 from twisted.logger import globalLogBeginner
 
 from penncloud.cli._command import DONE, FAILED, print_line
+from penncloud.deploy.agents.processes import ForkingLauncher
 from penncloud.deploy.child import rotated_log
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines
-from penncloud.deploy.processes import ForkingLauncher
 from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 

@@ -10,7 +10,7 @@ from twisted.internet.task import deferLater
 from penncloud.cli._connector import connector_of
 from penncloud.cli._servers import smtp_section
 from penncloud.cli.data.mail import record_checker, records_as_text
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal

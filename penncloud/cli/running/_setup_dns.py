@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from penncloud.cli.running._questions import ask, optional_input
 from penncloud.cli.running.dns import connect_provider, read_provider
 from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.dns.admin import check_connection, open_dns_admin, parse_addresses
 from penncloud.deploy.dns.state import Connection, read_state
-from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.dns_report import PROVIDERS, Provider

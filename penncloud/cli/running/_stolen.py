@@ -12,7 +12,7 @@ from penncloud.cli._command import DONE, FAILED, actor, print_line
 from penncloud.cli._thefts import public_dns, thefts_of
 from penncloud.cli.running._machine_leaving import remove_machine
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.machine_removal import nodes_of, parse_machine_name
+from penncloud.deploy.machines.machine_removal import nodes_of, parse_machine_name
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED

@@ -13,13 +13,13 @@ from twisted.logger import globalLogBeginner
 
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import connector_of
-from penncloud.deploy.backup_host import BackupHost, PlanProtection
-from penncloud.deploy.backup_process import BackupProcess
-from penncloud.deploy.systemd_agent import SYSTEMCTL, SystemdAgent, real_systemctl
+from penncloud.deploy.agents.backup_host import BackupHost, PlanProtection
+from penncloud.deploy.agents.backup_process import BackupProcess
+from penncloud.deploy.agents.systemd_agent import SYSTEMCTL, SystemdAgent, real_systemctl
 from penncloud.platform import json_log
 from penncloud.platform.config import Agent, cluster_section, read_file, section
 from penncloud.platform.environment import Environment
-from penncloud.platform.service_manager import ServiceManager
+from penncloud.platform.monitoring.service_manager import ServiceManager
 from penncloud.platform.tls import Credentials
 
 

@@ -17,8 +17,8 @@ from penncloud.cli._command import (
     format_table,
 )
 from penncloud.cli._connector import connector_of
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.rotation import rotate_everywhere
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.rotation import rotate_everywhere
 from penncloud.platform.addresses import normal_host
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError

@@ -23,13 +23,13 @@ from penncloud.cli._command import (
     read_input,
 )
 from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.dns.admin import MAX_KEY_CHARS, DnsAdmin, NotConnected, open_dns_admin
 from penncloud.deploy.dns.state import Connection
-from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_loopback, is_public
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.typed_text import decode_typed
+from penncloud.platform.text.typed_text import decode_typed
 from penncloud.services.cluster.dns_report import (
     DEFAULT_TTL_S,
     PROVIDERS,

@@ -12,11 +12,11 @@ from twisted.internet.task import deferLater
 from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._connector import DATA_HINT, connector_of
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.processes import end_orphans
+from penncloud.deploy.agents.processes import end_orphans
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.platform.lockfile import DirectoryLock
 
 _POLL_S: Final = 0.1
 # The agent stops five groups of servers one after the other, and waits for each before it kills them.

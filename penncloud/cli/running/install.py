@@ -14,8 +14,8 @@ from typing import Any
 
 from penncloud.cli._command import DONE, add_command
 from penncloud.deploy import systemd_units
-from penncloud.deploy.configuration import read_topology
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import read_topology
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import (
     MACHINE,
     SERVICES,
@@ -29,8 +29,8 @@ from penncloud.deploy.systemd_units import (
     unit_path,
 )
 from penncloud.platform.config import SECTIONS, read_file, section
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 
 
 def add_to(commands: Any) -> None:

@@ -25,19 +25,19 @@ from penncloud.cli.running._running import (
     detach_from_terminal,
     stop_on_signals,
 )
-from penncloud.deploy.admission import Token, parse_token
 from penncloud.deploy.cloud_access import open_cloud
-from penncloud.deploy.configuration import balancer_url, public_url
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.joining import (
+from penncloud.deploy.data_directory.configuration import balancer_url, public_url
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, Topology
+from penncloud.deploy.local_cluster import LocalCluster, NotReady, has_login_page
+from penncloud.deploy.machines.admission import Token, parse_token
+from penncloud.deploy.machines.directory_lock import lock_directory
+from penncloud.deploy.machines.joining import (
     Joining,
     check_directory,
     clear_directory,
     forget_stopped_machine,
 )
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import LocalCluster, NotReady, has_login_page
-from penncloud.deploy.topology import Options, Topology
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError

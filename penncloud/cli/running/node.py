@@ -27,7 +27,7 @@ from penncloud.cli.running._node_invite import add_invite_commands
 from penncloud.cli.running._server_actions import audited, may_stop
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.machine_removal import parse_machine_name
+from penncloud.deploy.machines.machine_removal import parse_machine_name
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError

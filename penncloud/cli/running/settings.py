@@ -9,7 +9,7 @@ from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_option, format_json
 from penncloud.cli.running import _configuration
-from penncloud.platform.sizes import parse_quota, size_text
+from penncloud.platform.text.sizes import parse_quota, size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
 from penncloud.services.identity.meeting_address import parse_meeting_service

@@ -28,7 +28,7 @@ from penncloud.cli.running._questions import ask
 from penncloud.cli.running._setup_checks import check_cloud
 from penncloud.cli.running.install import has_systemd
 from penncloud.deploy.cloud_access import open_cloud
-from penncloud.deploy.configuration import (
+from penncloud.deploy.data_directory.configuration import (
     chosen_url,
     current_value,
     is_single,
@@ -37,9 +37,9 @@ from penncloud.deploy.configuration import (
     read_cluster,
     read_topology,
 )
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Topology, is_port_free
 from penncloud.deploy.systemd_units import SINGLE, enabled_unit, plan_directory
-from penncloud.deploy.topology import Topology, is_port_free
 from penncloud.platform.addresses import (
     ALL_ADDRESSES,
     ALL_IPV4,
@@ -47,12 +47,12 @@ from penncloud.platform.addresses import (
     is_loopback,
     normal_host,
 )
+from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.config import Cluster
+from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.python_children import child_environment, python_command
-from penncloud.platform.typed_text import read_password
+from penncloud.platform.text.typed_text import read_password
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import Provider
 from penncloud.services.cluster.machine_invitations import MachineInvitations

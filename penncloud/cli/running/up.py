@@ -21,22 +21,27 @@ from penncloud.cli.running._running import (
     log_path,
     stop_on_signals,
 )
-from penncloud.deploy.configuration import Setting, current_value, is_single, parse_setting
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.systemd_units import enabled_unit
-from penncloud.deploy.topology import (
+from penncloud.deploy.data_directory.configuration import (
+    Setting,
+    current_value,
+    is_single,
+    parse_setting,
+)
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import (
     DEFAULT_BASE_PORT,
     DEFAULT_COUNTS,
     DEFAULT_SMTP_PORT,
     Options,
 )
+from penncloud.deploy.machines.directory_lock import lock_directory
+from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.monitoring.service_manager import ServiceManager
 from penncloud.platform.process import choose_reactor
-from penncloud.platform.service_manager import ServiceManager
-from penncloud.platform.typed_text import read_password
+from penncloud.platform.text.typed_text import read_password
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import ADMIN
 from penncloud.services.identity.passwords import check_password

@@ -17,7 +17,7 @@ from penncloud.cli._cluster import get_cluster, with_directory
 from penncloud.cli._command import DONE, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.deploy.cloud_access import CloudAccess
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import configured_roles
 from penncloud.deploy.upgrade.conditions import next_step
 from penncloud.deploy.upgrade.installations import Installations, first_installation, release_of
@@ -28,10 +28,10 @@ from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
 from penncloud.deploy.upgrade.runners import Runner, find_runner, places_of_systemd
 from penncloud.deploy.upgrade.sources import Source, parse_source
 from penncloud.platform.config import read_file
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.plain_files import as_owner_of, replace_file
 from penncloud.services.common import Common
 from penncloud.services.health.releases import read_releases
 from penncloud.store.client.directory import ServerDirectory

@@ -12,6 +12,7 @@ from msgspec import structs
 from twisted.internet.task import deferLater
 
 from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.dns.machine import (
     Machine,
     agent_hosts,
@@ -23,7 +24,6 @@ from penncloud.deploy.dns.plan import Owned
 from penncloud.deploy.dns.state import Challenges, Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts, Survey
 from penncloud.deploy.dns.zones import ProviderFailed
-from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_loopback, normal_host
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError

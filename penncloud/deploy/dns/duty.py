@@ -7,8 +7,8 @@ from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.dns import STATE_RECORD
-from penncloud.deploy.layout import Layout
 from penncloud.deploy.loop import Loop
 from penncloud.platform.environment import Environment
 from penncloud.store.coordinator.cluster_records import read_record

@@ -15,7 +15,7 @@ from penncloud.deploy.dns.machine import Machine, machine_names
 from penncloud.deploy.dns.state import Connection, DnsState, read_state, update_state
 from penncloud.deploy.dns.survey import Facts
 from penncloud.deploy.loop import Loop
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cluster import dns_report
 from penncloud.store.client.directory import ClusterView

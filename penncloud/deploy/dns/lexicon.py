@@ -17,8 +17,8 @@ import msgspec
 from penncloud.deploy.dns.lexicon_child import Answer, Request
 from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed
 from penncloud.platform.children.child import Child
+from penncloud.platform.children.commands import python_command
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.python_children import python_command
 from penncloud.services.cluster.dns_report import PROVIDERS, Provider
 
 TIMEOUT_S: Final = 30.0

@@ -29,7 +29,7 @@ from penncloud.deploy.dns.zones import (
     is_within,
     proxy_of,
 )
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import PennCloudError
 
 _PER_PAGE: Final = 100

@@ -10,7 +10,7 @@ import msgspec
 
 from penncloud.deploy.dns.lexicon_apis import ChangeRefused, Zone, open_zone
 from penncloud.deploy.dns.zones import Change
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 
 # The pause after "too many requests", unless the provider names one.
 RATE_LIMIT_PAUSE_S: Final = 30.0

@@ -18,14 +18,19 @@ from twisted.names.common import ResolverBase
 
 from penncloud.deploy import serving
 from penncloud.deploy.cloud_access import CloudAccess
-from penncloud.deploy.configuration import chosen_url, current_value, read_cluster, read_topology
+from penncloud.deploy.data_directory.configuration import (
+    chosen_url,
+    current_value,
+    read_cluster,
+    read_topology,
+)
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.dns.lexicon import LexiconZones
 from penncloud.deploy.dns.plan import Owned, revocations
 from penncloud.deploy.dns.rfc2136 import Rfc2136Zones
 from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.dns.wanted import Site
 from penncloud.deploy.dns.zones import Zones, is_within
-from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import (
     default_route_addresses,
     ip_version,
@@ -34,8 +39,8 @@ from penncloud.platform.addresses import (
     is_wildcard,
     parse_ip,
 )
-from penncloud.platform.dns import DnsClient
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from penncloud.deploy.dns.wanted import Slot, Wishes
 from penncloud.deploy.dns.zones import ALIAS, DELEGATION, PROXY, Change, Listing
-from penncloud.platform.dns_record import ADDRESS_TYPES, DnsRecord
+from penncloud.platform.dns.dns_record import ADDRESS_TYPES, DnsRecord
 from penncloud.services.cluster.dns_report import Entry, EntryState
 from penncloud.services.mail.authentication.dkim_keys import Revoked
 

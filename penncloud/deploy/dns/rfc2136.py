@@ -30,9 +30,9 @@ from twisted.python.failure import Failure
 
 from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed, delegation_of, is_within
 from penncloud.platform.config import parse_address
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.typed_text import first_lookalike
+from penncloud.platform.text.typed_text import first_lookalike
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 
 TIMEOUT_S: Final = 5.0

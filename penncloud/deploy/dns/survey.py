@@ -13,7 +13,7 @@ from penncloud.deploy.dns.plan import Owned, Plan
 from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.dns.wanted import Site, Slot, Wishes, wanted_slots
 from penncloud.deploy.dns.zones import PROXY, Change, Listing, ProviderFailed, Zones, is_within
-from penncloud.platform.dns_record import ADDRESS_TYPES, DnsRecord
+from penncloud.platform.dns.dns_record import ADDRESS_TYPES, DnsRecord
 from penncloud.services.cluster.dns_report import DnsReport, MachineEntry
 
 CHALLENGES_KEPT_S: Final = 1800.0

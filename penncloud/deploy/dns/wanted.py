@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from attrs import frozen
 
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.services.cluster.dns_report import challenge_name
 from penncloud.services.mail.authentication import wanted_records as records
 from penncloud.services.mail.authentication.sts_policies import Policy

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import PennCloudError
 
 # Like a CNAME, but the provider resolves it to addresses.

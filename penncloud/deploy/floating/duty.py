@@ -7,18 +7,18 @@ from typing import Final
 import msgspec
 from twisted.logger import Logger
 
-from penncloud.deploy.agent import SupervisingAgent
+from penncloud.deploy.agents.agent import SupervisingAgent
 from penncloud.deploy.cloud_access import as_administrator
-from penncloud.deploy.configuration import read_cluster
+from penncloud.deploy.data_directory.configuration import read_cluster
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.floating.choice import Claim, with_rivals
 from penncloud.deploy.floating.keeper_link import KeeperLink
 from penncloud.deploy.floating.orders import Connection, Order, Status
-from penncloud.deploy.layout import Layout
 from penncloud.deploy.loop import Loop
 from penncloud.deploy.serving import probe, public_ports, withdrawal
 from penncloud.platform.addresses import is_loopback, local_address
+from penncloud.platform.connections.floating_ports import announce_floating
 from penncloud.platform.environment import Environment
-from penncloud.platform.floating_ports import announce_floating
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.protocol import RpcProtocol

@@ -17,7 +17,7 @@ from twisted.python.failure import Failure
 
 from penncloud.deploy.floating.orders import Order, Status
 from penncloud.deploy.systemd_units import KEEPER_SOCKET
-from penncloud.platform.python_children import child_environment, python_command
+from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.rpc.endpoints import connect
 
 KEEPER_COMMAND: Final = tuple(python_command("penncloud.deploy.floating.keeper"))

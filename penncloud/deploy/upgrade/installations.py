@@ -31,8 +31,8 @@ from penncloud.deploy.upgrade.sources import (
     copy_checkout,
     read_wheel,
 )
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 from penncloud.platform.releases import BUILD_FILE, Release, build_of
 
 _NEEDED_BYTES: Final = 1000 * 1000 * 1000

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import msgspec
 
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.upgrade.runners import Runner
+from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import as_owner_of, replace_file
 
 
 class Switch(msgspec.Struct, frozen=True):

@@ -10,9 +10,9 @@ from typing import Final
 import msgspec
 
 from penncloud.deploy.cloud_access import CloudAccess
-from penncloud.deploy.configuration import read_topology
-from penncloud.deploy.hand_over import hand_over
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.configuration import read_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.serving import probe, public_ports
 from penncloud.deploy.upgrade.conditions import missing_servers
 from penncloud.deploy.upgrade.programs import UpgradeFailed

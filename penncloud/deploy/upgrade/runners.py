@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import (
     MACHINE,
     SERVICES,
@@ -29,8 +29,8 @@ from penncloud.deploy.systemd_units import (
     unit_path,
 )
 from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed, without_python_path
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 
 _EXEC_START: Final = re.compile(
     r"(?m)^ExecStart=(\S+)/bin/(?:penncloud|twistd) .*(--data|--config) (\S+)$"

@@ -14,8 +14,8 @@ from twisted.internet.interfaces import IDelayedCall
 from twisted.internet.protocol import ProcessProtocol
 from twisted.python.failure import Failure
 
-from penncloud.platform.python_children import child_environment
-from penncloud.platform.supervisor import ProcessExit, Signal
+from penncloud.platform.children.commands import child_environment
+from penncloud.platform.children.supervisor import ProcessExit, Signal
 
 MAX_OUTPUT_BYTES: Final = 16 * 1024 * 1024
 # Size of the end of stderr that is kept to explain why a process has ended.

@@ -35,8 +35,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 from penncloud.platform.tls.credentials import ADMIN, ORGANIZATION, InvalidName, PeerName
 
 Step = Literal["begin", "switch", "finish"]

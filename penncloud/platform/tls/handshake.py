@@ -30,7 +30,7 @@ from zope.interface import directlyProvides, implementer, providedBy
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import use_large_buffers
-from penncloud.platform.rejection_log import RejectionLog
+from penncloud.platform.monitoring.rejection_log import RejectionLog
 from penncloud.platform.tls.contexts import ssl_reason
 from penncloud.platform.tls.credentials import (
     ADMIN,

@@ -22,8 +22,8 @@ from typing import Any, Final
 import msgspec
 from twisted.logger import Logger
 
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.plain_files import replace_file
 
 FILE_NAME: Final = "removed-machines.json"
 # The servers of machine K have the numbers K01, K02 and so on. Those of the first machine begin with 1.

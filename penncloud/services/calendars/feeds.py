@@ -10,8 +10,8 @@ from typing import Final
 from urllib.parse import quote, unquote, urljoin, urlsplit
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.http.outside_http import USER_AGENT, AddressRefused, Answer, OutsideHttp
 from penncloud.platform.i18n import tr
-from penncloud.platform.outside_http import USER_AGENT, AddressRefused, Answer, OutsideHttp
 
 MAX_REDIRECTS: Final = 5
 MAX_URL_CHARACTERS: Final = 2048

@@ -15,7 +15,7 @@ import msgspec
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr, translate
-from penncloud.platform.long_work import Pace, chunks, paced
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars

@@ -7,7 +7,7 @@ from datetime import UTC
 from math import inf
 from typing import Final
 
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import BYTES
 from penncloud.services.calendars.ical.objects import CalendarObject

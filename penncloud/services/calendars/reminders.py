@@ -17,8 +17,8 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import Listed, Moment, tr, wording_of
-from penncloud.platform.long_work import chunks, paced
-from penncloud.platform.wall_clock import is_ahead
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.notifications import (
     Notification,
 )

@@ -18,9 +18,8 @@ from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
-from penncloud.services.base.text_index.highlights import snippet
-from penncloud.services.base.text_index.query import BadQuery, SearchQuery
-from penncloud.services.base.text_index.terms import TermRange
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, snippet
+from penncloud.services.base.text_index.segments import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import zone_of

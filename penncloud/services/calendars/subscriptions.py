@@ -16,10 +16,10 @@ import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
-from penncloud.platform.cancellation import cancellable
+from penncloud.platform.http.outside_http import Answer, RequestFailed
 from penncloud.platform.i18n import Wording, message_of, tr, translate, trn, wording_of
-from penncloud.platform.outside_http import Answer, RequestFailed
-from penncloud.platform.wall_clock import is_ahead
+from penncloud.platform.scheduling.awaiting import cancellable
+from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Manage
 from penncloud.services.base.throttle import Limit

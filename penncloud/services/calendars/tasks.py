@@ -14,7 +14,7 @@ from msgspec import UNSET, UnsetType
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced, paced_sorted
+from penncloud.platform.scheduling.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos

@@ -24,7 +24,7 @@ from attrs import define, field, frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, Number, tr
-from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Edit, Level, Manage, NotAllowed, Read, Right
 from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED

@@ -12,7 +12,7 @@ from typing import Final
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import json_of
-from penncloud.services.base.text_index.terms import TermRange
+from penncloud.services.base.text_index.segments import TermRange
 from penncloud.services.base.text_index.words import indexed_words
 from penncloud.services.calendars.ical.fields import written_address
 from penncloud.services.calendars.ical.objects import CalendarObject

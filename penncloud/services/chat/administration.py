@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final, Unpack
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.rights import SYSTEM, Read
 from penncloud.services.chat.access import Access, group_members
 from penncloud.services.chat.channels.channels import ChannelChanges, Channels

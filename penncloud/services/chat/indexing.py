@@ -19,7 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import RowKind, Span
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED

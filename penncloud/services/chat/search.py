@@ -14,15 +14,13 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import Listed, message_of, reader_locale, tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.dates import BadDate, parse_period
-from penncloud.services.base.text_index.highlights import snippet
-from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
-from penncloud.services.base.text_index.segments import Document
-from penncloud.services.base.text_index.terms import TermRange, only
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position, snippet
+from penncloud.services.base.text_index.segments import Document, TermRange, only
 from penncloud.services.chat.access import Access, find_access
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists

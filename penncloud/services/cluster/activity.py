@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.metrics import WAIT_BOUNDS_MS
+from penncloud.platform.monitoring.metrics import WAIT_BOUNDS_MS
 
 # The metrics of one server, by their names with labels.
 Samples = Mapping[str, float]

@@ -1,4 +1,4 @@
-"""Calls from frontends to agents. `deploy.network_calls` answers these, and those of `dns_calls`."""
+"""Calls from frontends to agents. `deploy.agents.network_calls` answers these, and those of `dns_calls`."""
 
 from __future__ import annotations
 

@@ -17,10 +17,10 @@ from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.cluster.certificate_schedule import is_due, update_schedule
 from penncloud.services.cluster.certificates import (
     ACCOUNT,

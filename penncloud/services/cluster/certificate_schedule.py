@@ -10,7 +10,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.records import json_of
 from penncloud.services.cluster.certificates import CERTIFICATE_ROW, PublicCertificate, public_names
 from penncloud.store.table import Conflict, Table

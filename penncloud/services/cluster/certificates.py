@@ -17,10 +17,10 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster, Imap, Lb, Smtp
+from penncloud.platform.connections.listening import PausedPorts
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.listening import PausedPorts
 from penncloud.platform.tls import ReplaceableCertificate, ServerCertificate
 from penncloud.services.base.records import TEXT, RowKind, json_of
 from penncloud.services.formats.addresses import ascii_domain

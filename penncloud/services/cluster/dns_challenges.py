@@ -9,7 +9,7 @@ from typing import Any, Final
 from attrs import frozen
 from twisted.internet.task import deferLater
 
-from penncloud.platform.dns import DNS_PORT, DnsClient, LookupFailed, configured_resolver
+from penncloud.platform.dns.lookups import DNS_PORT, DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text

@@ -14,7 +14,7 @@ from attrs import define
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import RowKind

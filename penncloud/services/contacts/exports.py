@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Read
 from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.csv_reader import SEPARATOR

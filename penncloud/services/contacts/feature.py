@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import quote
 
 from penncloud.platform.i18n import speaking, tr, translate, trc
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.records import RowCache

@@ -11,7 +11,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.rights import Read
 from penncloud.services.contacts.books import AddressBook

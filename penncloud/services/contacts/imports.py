@@ -17,7 +17,7 @@ from attrs import evolve
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, translate
-from penncloud.platform.long_work import paced, threaded
+from penncloud.platform.scheduling.long_work import paced, threaded
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read

@@ -14,7 +14,7 @@ from contextlib import suppress
 from itertools import islice, zip_longest
 from typing import Any, Final
 
-from penncloud.platform.long_work import chunks, threaded
+from penncloud.platform.scheduling.long_work import chunks, threaded
 from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.contacts.books import AddressBook

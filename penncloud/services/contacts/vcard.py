@@ -15,7 +15,7 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.i18n import Number, tr
-from penncloud.platform.typed_text import with_newlines
+from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject, check_size
 from penncloud.services.formats.charsets import guess_codec
 from penncloud.services.formats.content_lines import (

@@ -18,8 +18,8 @@ from typing import Final, TypeVar
 
 from attrs import define, field, frozen
 
-from penncloud.platform.async_iterators import next_or_none
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.awaiting import next_or_none
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Read

@@ -24,7 +24,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.follower import DueRead, Follower
 from penncloud.services.files.home.places import Places

@@ -14,14 +14,13 @@ from urllib.parse import quote
 from attrs import frozen
 from twisted.internet.defer import Deferred
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.i18n import tr, translate
+from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
-from penncloud.services.base.text_index.highlights import snippet
 from penncloud.services.base.text_index.index import State
-from penncloud.services.base.text_index.query import SearchQuery
+from penncloud.services.base.text_index.query import SearchQuery, snippet
 from penncloud.services.files.contents.texts import stored_text
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.searches import search_names

@@ -10,7 +10,7 @@ from typing import Final
 import webencodings
 
 from penncloud.platform.cache import memoized
-from penncloud.platform.typed_text import BYTE_ORDER_MARKS
+from penncloud.platform.text.typed_text import BYTE_ORDER_MARKS
 from penncloud.services.formats.charsets import browser_charset, decode_unlabelled
 
 # Labels that neither browsers nor Python know, without punctuation and "x-".

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from functools import wraps
 from typing import Final, ParamSpec, TypeVar
 
-from penncloud.platform.typed_text import BYTE_ORDER_MARKS
+from penncloud.platform.text.typed_text import BYTE_ORDER_MARKS
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")

@@ -20,7 +20,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http, Smtp, parse_address
-from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, message_of, tr, trc
 from penncloud.platform.releases import Release

@@ -10,7 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.addresses import ip_version, is_public
 from penncloud.platform.config import Smtp, parse_address
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.endpoints import can_connect

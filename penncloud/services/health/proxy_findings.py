@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from penncloud.platform.config import Http
+from penncloud.platform.http.public_address import NAMES_CLIENT, PublicAddress
 from penncloud.platform.i18n import tr
-from penncloud.platform.public_address import NAMES_CLIENT, PublicAddress
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.findings import Finding
 from penncloud.services.cluster.certificates import public_names

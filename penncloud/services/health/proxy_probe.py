@@ -21,7 +21,7 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.protocols.basic import FileSender
 from twisted.python.failure import Failure
 
-from penncloud.platform.public_address import PublicAddress
+from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.rpc.endpoints import client_endpoint, connect
 

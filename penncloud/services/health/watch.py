@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.public_address import PublicAddress
+from penncloud.platform.http.public_address import PublicAddress
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import json_of

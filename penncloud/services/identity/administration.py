@@ -17,7 +17,7 @@ from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import SYSTEM, NotAllowed

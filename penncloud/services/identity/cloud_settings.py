@@ -9,7 +9,7 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import trc
-from penncloud.platform.sizes import quota_text, size_text
+from penncloud.platform.text.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migrations

@@ -14,7 +14,7 @@ import msgspec
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trc, trn
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import JobKind, Jobs

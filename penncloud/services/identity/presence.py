@@ -15,7 +15,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.store.table import (
     StorageFailed,

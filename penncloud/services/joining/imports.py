@@ -14,7 +14,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, speaking, tr, translate, trn
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows

@@ -8,7 +8,7 @@ from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
-from penncloud.platform.connection_table import client_key
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.rights import SYSTEM

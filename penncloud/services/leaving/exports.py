@@ -11,10 +11,10 @@ from contextlib import aclosing
 from tempfile import SpooledTemporaryFile
 from typing import IO, Final
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.awaiting import next_or_none
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import Lost
 from penncloud.services.common import Common

@@ -20,7 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery

@@ -13,8 +13,8 @@ from typing import Final
 
 import msgspec
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import ExportedFile, Lost, json_file
 from penncloud.services.base.rights import Read

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Self
 
 from penncloud.platform.config import Http, Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind

@@ -9,10 +9,10 @@ from typing import Final
 from attrs import frozen
 from twisted.internet.defer import Deferred, TimeoutError
 
-from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.http.outside_http import AddressRefused, RequestFailed
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.outside_http import AddressRefused, RequestFailed
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common

@@ -15,7 +15,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.i18n import speaking, tr, translate, trn
-from penncloud.platform.wall_clock import is_ahead
+from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.notifications import NOTIFICATIONS, PUSH, News, Notification
 from penncloud.services.base.records import Column, Row, json_of

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from penncloud.platform.children.child import Child
+from penncloud.platform.children.commands import python_command
 from penncloud.platform.children.fork_client import ForkClient
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.i18n import NEUTRAL, Locale
-from penncloud.platform.python_children import python_command
 
 LIFETIME_S: Final = 300.0
 _PARENT: Final = "penncloud.services.previews.render_parent"

@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from penncloud.platform.confinement import confine_libreoffice
+from penncloud.platform.children.confinement import confine_libreoffice
 
 # The extensions that each component reads.
 COMPONENTS: Final = {

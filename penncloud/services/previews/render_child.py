@@ -24,8 +24,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final, NoReturn
 
+from penncloud.platform.children.confinement import confine, missing_mechanisms
 from penncloud.platform.children.scratch import OVERFULL
-from penncloud.platform.confinement import confine, missing_mechanisms
 
 # Exit codes
 CANNOT_RENDER: Final = 3

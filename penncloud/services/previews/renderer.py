@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any, ClassVar, Final, Literal, Protocol
 
 from penncloud.platform.children.child import MAX_OUTPUT_BYTES, Child
-from penncloud.platform.confinement import missing_mechanisms
+from penncloud.platform.children.confinement import missing_mechanisms
+from penncloud.platform.children.supervisor import ProcessExit
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import NEUTRAL, Locale, reader_locale, tr
 from penncloud.platform.i18n.locales import find_region
-from penncloud.platform.supervisor import ProcessExit
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.previews.forking import Forker
 from penncloud.services.previews.libreoffice import find_installation

@@ -9,11 +9,11 @@ from weakref import WeakValueDictionary
 from twisted.internet.defer import Deferred, DeferredSemaphore
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
-from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.http.outside_http import AddressRefused, Answer, OutsideHttp, RequestFailed
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.outside_http import AddressRefused, Answer, OutsideHttp, RequestFailed
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.services.push.protocol import Subscription, retry_after_s
 
 TIMEOUT_S: Final = 10

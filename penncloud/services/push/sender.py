@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import message_of, speaking, tr
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.notifications import PUSH, News, Notification, shortened

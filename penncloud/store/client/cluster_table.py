@@ -22,9 +22,9 @@ from twisted.internet.defer import CancelledError, Deferred, DeferredList
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.task import LoopingCall, deferLater
 
-from penncloud.platform import tracing
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
+from penncloud.platform.monitoring import tracing
 from penncloud.rpc.backoff import Backoff
 from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection

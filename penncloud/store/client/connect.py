@@ -13,7 +13,7 @@ from twisted.internet.defer import maybeDeferred
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.libraries import LOCK
+from penncloud.platform.releases import LOCK
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.directory import DEADLINE_S, CoordinatorClient
 from penncloud.store.client.snapshot import ClusterSnapshot, Snapshot

@@ -28,10 +28,9 @@ from twisted.web.client import (
     ResponseFailed,
 )
 
-from penncloud.platform.async_iterators import next_or_none
-from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
-from penncloud.platform.request_url import request_url
+from penncloud.platform.http.request_url import request_url
+from penncloud.platform.scheduling.awaiting import cancellable, next_or_none
 from penncloud.rpc.backoff import Backoff
 from penncloud.store.client import bucket_url, s3_responses
 from penncloud.store.client.s3_responses import (

@@ -13,10 +13,10 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform import config
-from penncloud.platform.disk import Disk
+from penncloud.platform.connections.listening import listen_internal, port_of
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DiskError
-from penncloud.platform.listening import listen_internal, port_of
 from penncloud.platform.tls import ANY_ROLE
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 from penncloud.rpc.registration import identity, new_incarnation

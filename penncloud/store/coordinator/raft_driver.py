@@ -27,7 +27,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import DiskError, DiskFull
-from penncloud.platform.periodic import aligned_delay_s
+from penncloud.platform.scheduling.periodic import aligned_delay_s
 from penncloud.rpc.errors import CallFailed, CallTimedOut, Disconnected, RpcBusy, RpcError
 from penncloud.rpc.registration import Reserved
 from penncloud.store.coordinator.commands import (

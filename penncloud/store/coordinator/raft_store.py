@@ -28,7 +28,7 @@ from typing import Any, Final, Literal
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
 from penncloud.store.lsm.record import DiskRecord, decode, encode

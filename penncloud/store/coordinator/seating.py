@@ -1,7 +1,7 @@
 """Lets the group of coordinators follow the machines of `penncloud up` and `penncloud join`.
 
 The leader plans the group (`placement.seats`), and `CoordinatorGroup` makes the planned changes. The agent of
-each machine asks whether it has to start or delete a coordinator (`deploy.coordinator_keeper`).
+each machine asks whether it has to start or delete a coordinator (`deploy.agents.coordinator_keeper`).
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from twisted.logger import Logger
 from penncloud.platform import config
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.periodic import Periodic
+from penncloud.platform.scheduling.periodic import Periodic
 from penncloud.rpc.coordinators import MAX_RECONNECT_PAUSE_S
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcBusy
 from penncloud.rpc.protocol import Calls, RpcProtocol

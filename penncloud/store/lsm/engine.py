@@ -34,7 +34,7 @@ from prometheus_client import CollectorRegistry
 from twisted.internet.defer import Deferred, fail
 from twisted.logger import Logger
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.appending import Appender

@@ -13,8 +13,8 @@ from typing import Final
 import msgspec
 from attrs import evolve
 
+from penncloud.platform.disks.plain_files import PlainFiles
 from penncloud.platform.errors import DiskError, DiskFull
-from penncloud.platform.plain_files import PlainFiles
 from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.errors import NewerFormat, TableDamaged
 from penncloud.store.lsm.merge_job import (

@@ -15,8 +15,8 @@ import msgspec
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.children.child import Child
+from penncloud.platform.children.commands import python_command
 from penncloud.platform.errors import DiskError, DiskFull, PennCloudError
-from penncloud.platform.python_children import python_command
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.merge_job import InputDamaged, Merged, MergeFailed, MergeJob, MergeRequest
 

@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry, Counter
 from twisted.internet.defer import Deferred, DeferredLock
 from twisted.logger import Logger
 
-from penncloud.platform.disk import AppendFile, Disk
+from penncloud.platform.disks.disk import AppendFile, Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.background import Pacer

@@ -44,7 +44,7 @@ from penncloud.store.lsm.memtable import FIRST_RUN_CELLS, MAX_RUN_CELLS, Slot
 
 if TYPE_CHECKING:
     # The child process of a merge starts faster without Twisted.
-    from penncloud.platform.disk import ReadFile
+    from penncloud.platform.disks.disk import ReadFile
     from penncloud.store.lsm.background import Pacer
 
 MAGIC: Final = b"PCTABLE1"

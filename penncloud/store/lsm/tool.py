@@ -10,7 +10,7 @@ from contextlib import closing
 
 from attrs import define, field, frozen
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.errors import ConfigurationError, DiskError
 from penncloud.store.lsm.block import reference_of, version_of
 from penncloud.store.lsm.cache import BlockCache

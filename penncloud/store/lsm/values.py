@@ -20,7 +20,7 @@ from typing import Final
 import google_crc32c
 from twisted.internet.defer import DeferredLock
 
-from penncloud.platform.disk import AppendFile, Disk, ReadFile
+from penncloud.platform.disks.disk import AppendFile, Disk, ReadFile
 from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.entry import Entry, PutEffect, PutReference, size_of
 from penncloud.store.lsm.errors import TableDamaged

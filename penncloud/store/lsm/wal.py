@@ -40,7 +40,7 @@ from twisted.internet.interfaces import IDelayedCall, IReactorTime
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.disk import AppendFile, Disk
+from penncloud.platform.disks.disk import AppendFile, Disk
 from penncloud.platform.errors import DiskError, DiskFailed
 from penncloud.store.lsm.record import DiskRecord, encode
 from penncloud.store.lsm.wal_reader import (

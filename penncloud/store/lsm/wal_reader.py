@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
 from penncloud.store.lsm.record import BadRange, DiskRecord, decode, encode, read_records
 

@@ -20,7 +20,7 @@ import msgspec
 from twisted.internet.defer import DeferredLock
 from twisted.logger import Logger
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import Assign, TabletAssignment
 from penncloud.store.lsm.record import decode, encode

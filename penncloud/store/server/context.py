@@ -6,7 +6,7 @@ from typing import Any
 
 from attrs import define, field
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.replication.leases import Servers
 from penncloud.store.replication.state import Options

@@ -14,7 +14,7 @@ from typing import Any, Final, cast
 from msgspec.structs import astuple
 from twisted.internet.defer import Deferred
 
-from penncloud.platform import tracing
+from penncloud.platform.monitoring import tracing
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.server.errors import error_reply
 from penncloud.store.server.protocol import log_slow

@@ -12,10 +12,10 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform import config
-from penncloud.platform.disk import Disk
+from penncloud.platform.connections.listening import listen_internal, port_of
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
-from penncloud.platform.listening import listen_internal, port_of
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.protocol import Calls, Hooks
 from penncloud.rpc.registration import Assign, Registration, identity, new_incarnation

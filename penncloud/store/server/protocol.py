@@ -26,7 +26,7 @@ from twisted.protocols.basic import LineReceiver
 from twisted.python.failure import Failure
 from zope.interface import implementer
 
-from penncloud.platform import tracing
+from penncloud.platform.monitoring import tracing
 from penncloud.store.server.errors import error_reply
 from penncloud.store.server.flow_control import FlowControl
 from penncloud.store.server.reads import ReadResult

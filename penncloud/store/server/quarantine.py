@@ -27,7 +27,7 @@ from attrs import frozen
 from twisted.internet.defer import DeferredLock
 from twisted.logger import Logger
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import StoreDamaged, TableDamaged
 from penncloud.store.lsm.record import BadRange, encode, read_records

@@ -20,7 +20,7 @@ import msgspec
 from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.record import decode, encode
 

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from twisted.logger import Logger
 
-from penncloud.platform.periodic import Periodic
+from penncloud.platform.scheduling.periodic import Periodic
 from penncloud.rpc.registration import Assign, ReplicaChanges
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.manifest import TabletState

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from typing import Final
 
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.store.lsm.entry import Effect, PutEffect
 from penncloud.store.wire.messages import Error
 

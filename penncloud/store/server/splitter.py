@@ -27,7 +27,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.periodic import Periodic
+from penncloud.platform.scheduling.periodic import Periodic
 from penncloud.rpc.registration import Proposed, ProposeSplit, Reserved, ReserveTablets
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.proposals import CALL_TIMEOUT_S

@@ -92,7 +92,7 @@ class RequestId(_Message, frozen=True):
 
 
 class TraceId(_Message, frozen=True):
-    """Sets the trace id of the next request; see `platform.tracing`."""
+    """Sets the trace id of the next request; see `platform.monitoring.tracing`."""
 
     id: bytes
 

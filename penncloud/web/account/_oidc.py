@@ -8,7 +8,7 @@ from urllib.parse import urlencode, urlsplit
 import msgspec
 from twisted.logger import Logger
 
-from penncloud.platform.connection_table import client_key
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.i18n import Listed, message_of, tr
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import NameTaken

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.sizes import BadSize, parse_quota, quota_message
+from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount

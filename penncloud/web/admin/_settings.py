@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.catalogues import ENGLISH, languages
 from penncloud.platform.i18n.locales import names_of
-from penncloud.platform.sizes import BadSize, parse_quota, quota_message
+from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
 from penncloud.services.identity.meeting_address import BadMeetingService

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from penncloud.platform.i18n import Listed, message_of, tr
-from penncloud.platform.sizes import BadSize, parse_quota, quota_message
+from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import (

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.platform.patterns import portable
 from penncloud.platform.resources import version
+from penncloud.platform.text.msgspec_texts import portable
 from penncloud.web.core.api import ANY_SCOPE, CODES, ROOT, Error
 from penncloud.web.core.endpoints import Download, Endpoint, FileResponse
 

@@ -13,7 +13,7 @@ from attrs import frozen
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import Number, as_sentence, reader_locale, tr, translate, trc
-from penncloud.platform.long_work import paced, paced_sorted
+from penncloud.platform.scheduling.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.links import meeting_of, without_meeting

@@ -13,7 +13,7 @@ from markupsafe import Markup, escape
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import trc
 from penncloud.platform.i18n.formats import date_text
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.chat.model import Channel, Message
 from penncloud.services.identity.profiles import DIRECTORY_ROW, Person, Persons
 from penncloud.store.table import Subscription

@@ -23,7 +23,7 @@ from attrs import frozen
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.patterns import in_words
+from penncloud.platform.text.msgspec_texts import in_words
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, Rights

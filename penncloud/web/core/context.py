@@ -10,11 +10,11 @@ from jinja2 import Environment as Templates
 from markupsafe import Markup
 
 from penncloud.platform.config import Cluster, Http
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import reader_locale
 from penncloud.platform.i18n.catalogues import ENGLISH, catalogue_of
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.admin import Administration
 from penncloud.services.cluster.cell_browser import CellBrowser

@@ -41,7 +41,7 @@ from attrs import frozen
 from msgspec import Meta
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.patterns import explained
+from penncloud.platform.text.msgspec_texts import explained
 from penncloud.web.core.request import WebRequest
 
 MAX_PAGE_ITEMS: Final = 500

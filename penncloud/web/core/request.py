@@ -27,18 +27,23 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 from twisted.web.http import datetimeToString
 
-from penncloud.platform import tracing
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.direct_http import Client, Forwarding
 from penncloud.platform.environment import Environment
 from penncloud.platform.flow_control import FlowControl
-from penncloud.platform.http_head import Fields, Head, field_name
-from penncloud.platform.http_server import CONTINUE, ClientChannel, ClientRequest
+from penncloud.platform.http.direct_http import Client, Forwarding
+from penncloud.platform.http.http_head import Fields, Head, field_name
+from penncloud.platform.http.http_server import CONTINUE, ClientChannel, ClientRequest
+from penncloud.platform.http.public_address import (
+    FROM_OUTSIDE,
+    RELAY_HEADER,
+    SAYS_HTTPS,
+    PublicAddress,
+)
 from penncloud.platform.i18n import Number, tr
-from penncloud.platform.long_bytes import join_pieces, pieces_of
-from penncloud.platform.long_work import paced
-from penncloud.platform.patterns import in_words
-from penncloud.platform.public_address import FROM_OUTSIDE, RELAY_HEADER, SAYS_HTTPS, PublicAddress
+from penncloud.platform.monitoring import tracing
+from penncloud.platform.scheduling.long_bytes import join_pieces, pieces_of
+from penncloud.platform.scheduling.long_work import paced
+from penncloud.platform.text.msgspec_texts import in_words
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.services.identity.logins.authentication import ConnectionLogin
 from penncloud.services.identity.logins.sessions import Session, csrf_token

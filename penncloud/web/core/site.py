@@ -15,15 +15,15 @@ from twisted.python.failure import Failure
 from twisted.web.http import Request
 from twisted.web.http_headers import Headers
 
-from penncloud.platform import tracing
-from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
-from penncloud.platform.direct_http import Client, DirectFrontend, Forwarding
+from penncloud.platform.children.supervisor import GRACE_S
+from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
-from penncloud.platform.http_head import Head
-from penncloud.platform.http_server import ClientChannel, ClientSite
-from penncloud.platform.metrics import WAIT_BOUNDS_MS
-from penncloud.platform.public_address import PublicAddress
-from penncloud.platform.supervisor import GRACE_S
+from penncloud.platform.http.direct_http import Client, DirectFrontend, Forwarding
+from penncloud.platform.http.http_head import Head
+from penncloud.platform.http.http_server import ClientChannel, ClientSite
+from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.monitoring import tracing
+from penncloud.platform.monitoring.metrics import WAIT_BOUNDS_MS
 from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER, SERVING_TARGET
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError

@@ -20,10 +20,10 @@ from twisted.web.websocket import WebSocketResource, WebSocketTransport
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import LocalProtocolError
 
+from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
-from penncloud.platform.http_server import ClientChannel
+from penncloud.platform.http.http_server import ClientChannel
 from penncloud.platform.i18n import tr
-from penncloud.platform.timeouts import Timeout
 from penncloud.platform.twisted_internals import UpgradeHook, buffered_message_size
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest

@@ -12,7 +12,7 @@ from markupsafe import Markup
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
 from penncloud.services.base.rights import Read

@@ -7,8 +7,7 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.services.base.text_index.highlights import highlight
-from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_search
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, highlight, parse_search
 from penncloud.services.files.home.addresses import find_ids
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.searches import recent_files

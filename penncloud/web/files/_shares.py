@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 from msgspec import UNSET
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts

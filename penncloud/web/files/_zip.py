@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from penncloud.platform.i18n import Number, tr, translate
-from penncloud.platform.long_work import Pace, paced
+from penncloud.platform.scheduling.long_work import Pace, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home, list_all
 from penncloud.services.files.tree.entries import Entry, share_of

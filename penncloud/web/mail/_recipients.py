@@ -8,7 +8,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.i18n import Listed, tr, translate, trn
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.calendars.ical.fields import MAX_ATTENDEES

@@ -18,7 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.blobs import CHUNK_BYTES, UploadExpired
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Locked, Path, check_locks

@@ -19,9 +19,9 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 from wsproto.frame_protocol import CloseReason
 
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
+from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.timeouts import Timeout
 from penncloud.services.files.watches import HomeWatches
 from penncloud.services.identity.accounts import Account, find_account
 from penncloud.services.identity.logins.login_tokens import Delegation, LoginTokens, TokenEnded

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from attrs import evolve, frozen
 
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.locks import Path
 from penncloud.services.files.finding import Bounds, Query, find_latest
 from penncloud.services.files.home.searches import search_names

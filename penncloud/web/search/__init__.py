@@ -9,8 +9,7 @@ from msgspec import Meta
 
 from penncloud.platform.i18n import message_of, translate
 from penncloud.services.base.search import MAX_RESULTS, Report, report
-from penncloud.services.base.text_index.highlights import highlight
-from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, highlight, parse_search
 from penncloud.web.core.api import ANY_SCOPE, Call, Endpoints
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext

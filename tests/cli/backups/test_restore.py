@@ -14,8 +14,8 @@ from twisted.internet.task import Clock
 
 from penncloud.cli._main import parser
 from penncloud.cli.running import _configuration
-from penncloud.deploy.directory_lock import lock_directory
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.directory_lock import lock_directory
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.configuration import RECORD, ConfigurationReport

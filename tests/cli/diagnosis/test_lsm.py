@@ -12,9 +12,9 @@ from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
 from penncloud.cli import _main
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.real_disk import RealDisk
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.options import EngineOptions

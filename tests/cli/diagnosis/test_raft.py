@@ -11,7 +11,7 @@ from twisted.internet.defer import ensureDeferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.cli import _main
-from penncloud.platform.real_disk import RealDisk
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.store.coordinator.raft_store import SNAPSHOT, RaftStore
 from penncloud.store.coordinator.state_machine import StateMachine
 from penncloud.store.raft.messages import Entry, HardState, Membership

@@ -9,9 +9,9 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import parser
-from penncloud.deploy.configuration import write_configuration
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.configuration import write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.identity.logins.api_tokens import TokenRefused

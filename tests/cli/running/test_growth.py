@@ -11,9 +11,9 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli.running._growth import show_growth
-from penncloud.deploy.configuration import write_configuration
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.configuration import write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.services.cluster.dns_report import RECORD, DnsReport
 from penncloud.services.cluster.floating_address import ADDRESS_RECORD, FloatingAddress
 from tests.harness.memory_directory import MemoryDirectory

@@ -18,9 +18,9 @@ from unittest.mock import MagicMock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli import _main
-from penncloud.deploy.configuration import parse_setting, write_configuration
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.configuration import parse_setting, write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from tests.deploy.test_topology import all_free
 from tests.harness.memory_connector import ending_with
 

@@ -10,10 +10,10 @@ import msgspec
 from pyotp import TOTP
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy import cloud_configuration
+from penncloud.deploy.data_directory import cloud_configuration
 from penncloud.deploy.dns.state import Connection, DnsState, update_state
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.rows import PLAN

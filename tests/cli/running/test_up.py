@@ -8,8 +8,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import parser
 from penncloud.cli.running import up
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import plan_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import plan_topology
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.identity.passwords import BadPassword
 from tests.harness.memory_connector import ending_with

@@ -8,16 +8,16 @@ from twisted.internet.defer import Deferred, succeed
 from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import parse_setting, write_configuration
+from penncloud.deploy.data_directory.configuration import parse_setting, write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
 from penncloud.deploy.dns.admin import DnsAdmin
 from penncloud.deploy.dns.leader import Candidate
 from penncloud.deploy.dns.machine import Machine
 from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.dns.zones import ProviderFailed, is_within
-from penncloud.deploy.layout import Layout
 from penncloud.deploy.serving import PATIENCE_S
-from penncloud.deploy.topology import Options, plan_topology
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.services.cluster.dns_report import Provider, read_dns_report
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable

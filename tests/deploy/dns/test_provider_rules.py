@@ -2,7 +2,7 @@
 
 from penncloud.deploy.dns.state import Connection
 from penncloud.deploy.dns.zones import Change, ProviderFailed
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.services.cluster.dns_report import Provider
 from tests.deploy.dns import imitations
 from tests.deploy.dns.cloud import ALL, DOMAIN, HOST, CloudCase

@@ -21,7 +21,7 @@ from penncloud.deploy.dns.lexicon import LexiconZones
 from penncloud.deploy.dns.lexicon_child import Request, answer
 from penncloud.deploy.dns.rfc2136 import Rfc2136Zones, parse_key
 from penncloud.deploy.dns.zones import Change, ProviderFailed
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cluster.dns_report import Provider
 from tests.deploy.dns.imitations import google_options

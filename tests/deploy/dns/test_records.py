@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
-from penncloud.deploy.configuration import read_cluster
+from penncloud.deploy.data_directory.configuration import read_cluster
 from penncloud.deploy.dns.admin import MAX_CHALLENGE_CHANGES_PER_HOUR, NotConnected
 from penncloud.deploy.dns.machine import KEY_SETTLED_S
 from penncloud.deploy.dns.plan import OLD_KEY_KEPT_S
 from penncloud.deploy.dns.survey import CHALLENGES_KEPT_S
 from penncloud.deploy.dns.zones import ProviderFailed
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.dns_report import parse_includes
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys

@@ -8,10 +8,10 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.floating.admin import AddressAdmin, NotTaken
 from penncloud.deploy.floating.orders import Status
-from penncloud.deploy.hand_over import hand_over
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.serving import withdrawal
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cluster import dns_report

@@ -10,7 +10,7 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.serving import withdrawal
 from penncloud.deploy.upgrade import conditions
 from penncloud.deploy.upgrade.installations import Installations, release_of, require_protected

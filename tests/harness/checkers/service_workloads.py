@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from penncloud.platform.config import Cluster, Role
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.rights import Edit
 from penncloud.services.cloud import Cloud

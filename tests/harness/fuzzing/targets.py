@@ -11,17 +11,22 @@ from zipfile import ZipFile
 
 from attrs import frozen
 
-from penncloud.deploy.admission import Token, parse_token
+from penncloud.deploy.machines.admission import Token, parse_token
 from penncloud.imap import append, binary, fetch, listing, search, sorting, structure, threads
 from penncloud.imap.connection import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.public_address import PublicAddress
+from penncloud.platform.http.public_address import PublicAddress
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
-from penncloud.services.base.text_index.highlights import highlight, snippet
 from penncloud.services.base.text_index.index import terms_in
-from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
+from penncloud.services.base.text_index.query import (
+    MAX_CHARS,
+    BadQuery,
+    highlight,
+    parse_search,
+    snippet,
+)
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.scheduling import incoming
 from penncloud.services.chat.model import MESSAGES

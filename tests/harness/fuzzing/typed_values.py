@@ -5,9 +5,9 @@ from zoneinfo import ZoneInfo
 
 from penncloud.deploy.dns import admin, rfc2136
 from penncloud.deploy.floating.orders import parse_floating
-from penncloud.platform import sizes
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.i18n.locales import NEUTRAL, Locale, speaking
+from penncloud.platform.text import sizes
 from penncloud.services.base.text_index.dates import BadDate, parse_period
 from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.formats.folding import fold

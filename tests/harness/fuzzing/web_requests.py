@@ -9,7 +9,7 @@ from functools import cache
 from twisted.logger import globalLogPublisher
 from wsproto.events import TextMessage
 
-from penncloud.platform.http_head import HeadParser, InvalidHead
+from penncloud.platform.http.http_head import HeadParser, InvalidHead
 from penncloud.platform.i18n import formats
 from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.platform.i18n.locales import choose_locale, speaking

@@ -13,9 +13,8 @@ from prometheus_client import CollectorRegistry
 
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.platform import config
-from penncloud.platform.disk import Disk
-from penncloud.platform.environment import Environment
-from penncloud.platform.local_servers import LocalServers
+from penncloud.platform.disks.disk import Disk
+from penncloud.platform.environment import Environment, LocalServers
 from penncloud.rpc.registration import Registration, identity
 from penncloud.smtp.node import SmtpNode
 from penncloud.store.client.cluster_table import ClusterTable

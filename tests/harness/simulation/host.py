@@ -16,7 +16,7 @@ from twisted.internet.task import Clock
 from twisted.python.failure import Failure
 
 import tests.harness.power_loss  # noqa: F401 (changes how locks are released)
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from tests.harness.simulation.disk import DiskQuality, SimulatedDisk

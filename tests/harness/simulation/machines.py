@@ -13,7 +13,7 @@ from typing import Final
 from attrs import evolve, frozen
 from msgspec.structs import replace
 
-from penncloud.deploy.coordinator_keeper import CoordinatorKeeper
+from penncloud.deploy.agents.coordinator_keeper import CoordinatorKeeper
 from penncloud.rpc.registration import Identity, Registration
 from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.coordinator.machines import machine_of, survival

@@ -14,8 +14,8 @@ from twisted.internet.error import ProcessExitedAlready
 from twisted.internet.protocol import ProcessProtocol
 from twisted.logger import Logger
 
+from penncloud.platform.children.commands import child_environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.python_children import child_environment
 from tests.harness.torture.client_protocol import MAX_LINE_BYTES, ClientConfig, Command, Reply
 
 # A client that does not reply within this time hangs: all operations have shorter deadlines.

@@ -20,12 +20,12 @@ from twisted.internet.stdio import StandardIO
 from twisted.logger import globalLogBeginner, textFileLogObserver
 
 from penncloud.cli._command import DONE, FAILED, run_command
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.platform.children.supervisor import SupervisedProcess
+from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.process import end_with_parent
-from penncloud.platform.supervisor import SupervisedProcess
 from penncloud.platform.tls import Credentials
 from tests.harness.torture.chart import svg
 from tests.harness.torture.client import Client

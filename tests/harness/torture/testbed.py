@@ -17,14 +17,19 @@ from typing import Any, Final, Literal
 from attrs import define, frozen
 from twisted.internet.defer import gatherResults
 
-from penncloud.deploy.configuration import to_toml
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.processes import CHILD_MODULE, ServerChild, server_arguments
-from penncloud.deploy.topology import Server
+from penncloud.deploy.agents.processes import CHILD_MODULE, ServerChild, server_arguments
+from penncloud.deploy.data_directory.configuration import to_toml
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Server
 from penncloud.platform import config
-from penncloud.platform.plain_files import replace_file
-from penncloud.platform.python_children import python_command
-from penncloud.platform.supervisor import Launch, ProcessExit, RestartPolicy, SupervisedProcess
+from penncloud.platform.children.commands import python_command
+from penncloud.platform.children.supervisor import (
+    Launch,
+    ProcessExit,
+    RestartPolicy,
+    SupervisedProcess,
+)
+from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture import clock_skew
 from tests.harness.torture.network import LoopbackNetwork, Network

@@ -19,9 +19,9 @@ from twisted.logger import globalLogPublisher
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.platform.connections.listening import listen, listen_internal, port_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.listening import listen, listen_internal, port_of
 from penncloud.platform.process import real_environment
 from penncloud.platform.tls import Credentials, authenticated, handshake, peer_of
 from penncloud.platform.tls.handshake import HANDSHAKE_TIMEOUT_S, HandshakeFailed

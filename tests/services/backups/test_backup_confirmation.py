@@ -11,10 +11,10 @@ from twisted.internet.defer import ensureDeferred, succeed
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.backup_host import BackupHost
-from penncloud.deploy.cloud_configuration import CloudConfiguration
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.saved_setup import SavedSetup
+from penncloud.deploy.agents.backup_host import BackupHost
+from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.config import Cluster
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.feature import BackupPlanFeature

@@ -8,8 +8,7 @@ from twisted.internet.defer import Deferred
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.search import WAIT_S
 from penncloud.services.base.search_results import ResultKind
-from penncloud.services.base.text_index.highlights import highlight, snippet
-from penncloud.services.base.text_index.query import BadQuery, parse_search
+from penncloud.services.base.text_index.query import BadQuery, highlight, parse_search, snippet
 from penncloud.services.base.text_index.segments import decode_block
 from penncloud.services.chat import indexing, search
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING, author_term

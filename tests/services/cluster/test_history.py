@@ -5,7 +5,12 @@ from prometheus_client import Counter, Gauge, Histogram
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.metrics import WAIT_BOUNDS_MS, exposition, families_of, process_registry
+from penncloud.platform.monitoring.metrics import (
+    WAIT_BOUNDS_MS,
+    exposition,
+    families_of,
+    process_registry,
+)
 from penncloud.services.cluster.history import RANGES, DiskUse, History
 from penncloud.services.health.reports import parse_metrics
 from penncloud.store.client.directory import NodeInfo

@@ -6,12 +6,12 @@ from twisted.internet.testing import MemoryReactorClock, StringTransport
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.configuration import parse_setting, write_configuration
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.network_check import check_network, how_to_open_ipv6
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.data_directory.configuration import parse_setting, write_configuration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Options, plan_topology
+from penncloud.deploy.machines.network_check import check_network, how_to_open_ipv6
 from penncloud.platform.config import Smtp
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.health.network_findings import NetworkCheck, ask_machines
 from penncloud.store.client.directory import NodeInfo
 from tests.harness.environment import environment

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.sizes import GB, parse_quota, quota_text
+from penncloud.platform.text.sizes import GB, parse_quota, quota_text
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import BYTES, RowKind
 from penncloud.services.files.tree.entries import ROOT, Item

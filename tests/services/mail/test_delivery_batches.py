@@ -8,7 +8,7 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.long_work import IdleQueue
+from penncloud.platform.scheduling.long_work import IdleQueue
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.message.summary import summarize

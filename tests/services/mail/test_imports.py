@@ -15,7 +15,7 @@ from attrs import frozen
 from imapclient import imap_utf7
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
-from penncloud.platform.sizes import GB
+from penncloud.platform.text.sizes import GB
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped, SourceError
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.imports import imap

@@ -4,7 +4,7 @@ from io import BytesIO
 from xml.sax.saxutils import quoteattr
 from zipfile import ZipFile
 
-from penncloud.platform.confinement import missing_mechanisms
+from penncloud.platform.children.confinement import missing_mechanisms
 from penncloud.services.previews.libreoffice import COMPONENTS, find_installation
 from tests.services.previews.test_document_texts import packed, sample
 

@@ -9,9 +9,9 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.children.confinement import missing_mechanisms
 from penncloud.platform.children.fork_client import KILL_S
-from penncloud.platform.confinement import missing_mechanisms
-from penncloud.platform.supervisor import ProcessExit
+from penncloud.platform.children.supervisor import ProcessExit
 from penncloud.services.previews.forking import Forker
 from penncloud.services.previews.renderer import Renderer, RenderingFailed
 from tests.harness.environment import SkippingReactor

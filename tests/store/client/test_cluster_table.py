@@ -10,9 +10,9 @@ from twisted.internet import reactor
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform import tracing
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
+from penncloud.platform.monitoring import tracing
 from penncloud.store.client import cluster_table
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.connection import SILENCE_TIMEOUT_S, STALLED_S

@@ -15,7 +15,7 @@ from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.listening import listen
+from penncloud.platform.connections.listening import listen
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.server import RpcServerFactory

@@ -20,7 +20,7 @@ from twisted.internet.task import LoopingCall
 from twisted.python.failure import Failure
 
 from penncloud.platform import config
-from penncloud.platform.disk import Disk
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import RpcError
 from penncloud.rpc.registration import (

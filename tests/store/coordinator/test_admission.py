@@ -19,16 +19,16 @@ from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.cli.running._machine_leaving import remove_machine
-from penncloud.deploy.admission import Admission, AdmissionFailed, Token, parse_token
-from penncloud.deploy.agent import HostAgent
 from penncloud.deploy.agent_client import RenewCertificates, Servers
-from penncloud.deploy.certificates import ensure_certificates, renew_certificates
-from penncloud.deploy.layout import Layout
-from penncloud.deploy.rotation import rotate_everywhere
-from penncloud.deploy.topology import Server, Topology
+from penncloud.deploy.agents.agent import HostAgent
+from penncloud.deploy.data_directory.certificates import ensure_certificates, renew_certificates
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Server, Topology
+from penncloud.deploy.machines.admission import Admission, AdmissionFailed, Token, parse_token
+from penncloud.deploy.machines.rotation import rotate_everywhere
 from penncloud.platform.config import Cluster, Coordinator
+from penncloud.platform.connections.listening import listen_internal, port_of
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.listening import listen_internal, port_of
 from penncloud.platform.tls import Credentials, PeerName
 from penncloud.platform.tls.authority import (
     STEPS,

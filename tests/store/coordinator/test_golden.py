@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.real_disk import RealDisk
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.store.coordinator import messages
 from penncloud.store.coordinator.commands import Command, SetRecord
 from penncloud.store.coordinator.messages import (

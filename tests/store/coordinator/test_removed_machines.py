@@ -11,7 +11,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.listening import listen_internal, port_of
+from penncloud.platform.connections.listening import listen_internal, port_of
 from penncloud.platform.tls import ANY_ROLE
 from penncloud.platform.tls.handshake import HandshakeFailed
 from penncloud.platform.tls.removed_machines import FILE_NAME, OLD_TOKEN_S, POLL_S, RemovedMachines

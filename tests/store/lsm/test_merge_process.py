@@ -15,9 +15,9 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.platform.disks.plain_files import PlainFiles
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
-from penncloud.platform.plain_files import PlainFiles
-from penncloud.platform.real_disk import RealDisk
 from penncloud.store.lsm import compaction, merge_child
 from penncloud.store.lsm.block import encode_cell
 from penncloud.store.lsm.engine import Engine

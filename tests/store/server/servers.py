@@ -13,9 +13,9 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import Clock
 
 from penncloud.platform import config
-from penncloud.platform.disk import Disk
+from penncloud.platform.connections.listening import listen
+from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
-from penncloud.platform.listening import listen
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 from penncloud.rpc.registration import (

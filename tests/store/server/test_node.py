@@ -19,9 +19,9 @@ from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Storage
+from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import real_environment
-from penncloud.platform.real_disk import RealDisk
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import Assign, Assigned, Register, Registered, TabletAssignment
 from penncloud.rpc.server import RpcServerFactory

@@ -20,8 +20,8 @@ from twisted.logger import (
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform import tracing
 from penncloud.platform.errors import DiskError
+from penncloud.platform.monitoring import tracing
 from penncloud.rpc.registration import TabletAssignment
 from penncloud.store.lsm.errors import TabletDamaged
 from penncloud.store.placement.tablets import HASH_SPACE

@@ -17,7 +17,7 @@ from twisted.internet.task import deferLater
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.listening import listen_internal
+from penncloud.platform.connections.listening import listen_internal
 from penncloud.platform.process import real_environment
 from penncloud.rpc.registration import TabletAssignment
 from penncloud.store.placement.tablets import HASH_SPACE

@@ -13,9 +13,9 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 
 from penncloud.platform.config import Cluster, Coordinator, Storage
-from penncloud.platform.local_servers import LocalServers
+from penncloud.platform.disks.real_disk import RealDisk
+from penncloud.platform.environment import LocalServers
 from penncloud.platform.process import real_environment
-from penncloud.platform.real_disk import RealDisk
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.snapshot import ClusterSnapshot
 from penncloud.store.coordinator.node import CoordinatorNode

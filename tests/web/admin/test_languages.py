@@ -6,7 +6,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.i18n import Locale, speaking, translate
 from penncloud.platform.i18n.catalogues import PSEUDO
-from penncloud.platform.sizes import GB, parse_quota, quota_message
+from penncloud.platform.text.sizes import GB, parse_quota, quota_message
 from penncloud.services.backups.plan.agent_calls import BackupFailed
 from penncloud.services.backups.plan.plan import Plan, checked_plan
 from penncloud.services.backups.plan.plans import BACKUP

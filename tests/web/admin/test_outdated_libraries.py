@@ -5,7 +5,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.libraries import outdated_libraries
+from penncloud.platform.releases import outdated_libraries
 from penncloud.services.health.reports import ServerReport
 from penncloud.services.health.server_findings import check_servers
 from tests.web.admin.test_overview import OverviewCase

@@ -7,7 +7,7 @@ from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.config import Cluster, Smtp
-from penncloud.platform.metrics import metrics_site, process_registry
+from penncloud.platform.monitoring.metrics import metrics_site, process_registry
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.findings import Finding
 from penncloud.services.health import checks, mail_findings

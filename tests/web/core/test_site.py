@@ -12,8 +12,8 @@ from twisted.internet.task import Clock, deferLater
 from twisted.internet.testing import StringTransportWithDisconnection
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform import tracing
 from penncloud.platform.config import Cluster, Http
+from penncloud.platform.monitoring import tracing
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.site import WebChannel

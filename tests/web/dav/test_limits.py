@@ -7,7 +7,7 @@ from twisted.internet import reactor
 from twisted.protocols.policies import ProtocolWrapper, WrappingFactory
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.web.core import forms
 from penncloud.web.core.errors import WebError
 from penncloud.web.dav.core import xml

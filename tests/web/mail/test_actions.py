@@ -13,8 +13,8 @@ from twisted.internet import reactor
 from twisted.internet.protocol import Factory
 from twisted.web.http_headers import Headers
 
-from penncloud.platform.dns import DnsClient
-from penncloud.platform.outside_http import Answer, Outside
+from penncloud.platform.dns.lookups import DnsClient
+from penncloud.platform.http.outside_http import Answer, Outside
 from penncloud.services.mail.authentication import dkim
 from tests.services.dns_zone import Zone
 from tests.web.mail.test_mail import MailCase

@@ -11,7 +11,7 @@ from zipfile import ZipFile
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.message.summary import summarize

@@ -10,7 +10,7 @@ from email.message import EmailMessage
 
 from twisted.internet import reactor
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.files.tree.entries import ROOT
 from tests.services.dns_zone import Zone
 from tests.web.frontend import Answer, start_frontend

@@ -22,7 +22,7 @@ from attrs import define, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.backups.plan.plan import NAME_FORMAT
 from penncloud.services.backups.plan.rows import CLUSTER_ID
 from penncloud.services.backups.plan.state import StoredPlan

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, Protocol
 
-from penncloud.platform.disk_problems import (
+from penncloud.platform.disks.disk_problems import (
     mount_advice,
 )
+from penncloud.platform.disks.file_owners import give_all_to_owner
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.platform.file_owners import give_all_to_owner
-from penncloud.platform.lockfile import DirectoryLock
-from penncloud.platform.plain_files import sync_directory
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
 
 FOLDERS: Final = ("backups", "layers", "packs")

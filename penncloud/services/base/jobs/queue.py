@@ -26,7 +26,7 @@ from twisted.logger import Logger
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.wall_clock import is_ahead, is_pending
+from penncloud.platform.scheduling.wall_clock import is_ahead, is_pending
 from penncloud.services.base.records import (
     TEXT,
     Column,

@@ -21,7 +21,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.wall_clock import ClockWatch, is_ahead
+from penncloud.platform.scheduling.wall_clock import ClockWatch, is_ahead
 from penncloud.services.base.jobs.migrator import SWEEP
 from penncloud.services.base.jobs.queue import JOB_ROWS, DueJob, Job, JobKind, Jobs, Lease
 from penncloud.store.table import Subscription, Table, Unavailable

@@ -11,7 +11,7 @@ from typing import Final, Generic, Literal, TypeVar
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.plain_text import plain_text
+from penncloud.platform.text.msgspec_texts import plain_text
 
 _T = TypeVar("_T")
 

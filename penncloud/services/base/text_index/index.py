@@ -32,9 +32,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.awaiting import next_or_none
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Layout, Row, json_of
 from penncloud.services.base.text_index.merging import (
@@ -52,6 +52,7 @@ from penncloud.services.base.text_index.segments import (
     SegmentCell,
     SegmentReader,
     SegmentWriter,
+    TermRange,
     add_terms,
     decode_terms,
     encode_documents,
@@ -59,7 +60,6 @@ from penncloud.services.base.text_index.segments import (
     first_terms,
     new_segment_id,
 )
-from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.base.text_index.words import indexed_words
 from penncloud.services.formats.folding import fold
 from penncloud.store.table import IfVersion, PutCell, SubOperation

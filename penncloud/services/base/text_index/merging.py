@@ -24,12 +24,12 @@ from penncloud.services.base.text_index.segments import (
     Segment,
     SegmentReader,
     SegmentWriter,
+    TermRange,
     encode_documents,
     first_terms,
     merge_terms,
     new_segment_id,
 )
-from penncloud.services.base.text_index.terms import TermRange
 from penncloud.store.table import Conflict, IfVersion
 
 # A term of a larger segment would need too much space in its cell.

@@ -1,4 +1,4 @@
-"""Parses the text of the search field, such as `"cold room" -test from:@grace`. No I/O.
+"""Parses the text of the search field, such as `"cold room" -test from:@grace`, and finds its words in results.
 
 Results appear while the user types. So the last word also matches longer words unless a space follows, and a
 missing quotation mark is no error.
@@ -7,15 +7,17 @@ missing quotation mark is no error.
 from __future__ import annotations
 
 import re
+import unicodedata
+from bisect import bisect_left, bisect_right
 from collections.abc import Mapping, Sequence
+from itertools import accumulate
 from typing import Final
 
 from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.base.text_index.segments import Document
-from penncloud.services.base.text_index.terms import TermRange, beginning_with, only
+from penncloud.services.base.text_index.segments import Document, TermRange, beginning_with, only
 from penncloud.services.base.text_index.words import Phrase, is_punctuation, parse_phrase
 from penncloud.services.formats.folding import fold
 
@@ -49,6 +51,10 @@ _PART: Final = re.compile(
 # The wide forms of ASCII, which input methods type.
 _NARROW: Final = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
 _POSITION: Final = re.compile(r"(-?\d{1,18})-(.+)")
+
+_SNIPPET_CHARS: Final = 160
+_CHARS_BEFORE: Final = 30
+_WINDOW_CHARS: Final = 2000
 
 
 class BadQuery(PennCloudError):
@@ -131,3 +137,39 @@ def parse_search(text: str) -> SearchQuery:
     if len(wanted) + len(excluded) + sum(map(len, filters.values())) > MAX_WORDS:
         raise BadQuery(tr("A search can have at most {limit} words.", limit=MAX_WORDS))
     return SearchQuery(text, [*wanted], [*wanted.values()], excluded, filters)
+
+
+def highlight(text: str, query: SearchQuery) -> list[tuple[str, bool]]:
+    """Divide a short text into parts, each with whether it is a word of the search."""
+    parts, at = [], 0
+    for start, stop in _spans(text, query):
+        if stop > at:
+            parts += [(text[at:start], False), (text[max(at, start) : stop], True)]
+            at = stop
+    return [each for each in (*parts, (text[at:], False)) if each[0]]
+
+
+def snippet(text: str, query: SearchQuery) -> str:
+    """Return one line of a text, from shortly before the first word of the search."""
+    text, start = unicodedata.normalize("NFC", " ".join(text.split())), 0
+    for offset in range(0, len(text), _WINDOW_CHARS):
+        window = text[offset : offset + _WINDOW_CHARS + _SNIPPET_CHARS]
+        folded = fold(window)
+        if any(each.is_in(folded) for each in query.phrases) and (spans := _spans(window, query)):
+            found = offset + spans[0][0]
+            if found > 2 * _CHARS_BEFORE:
+                start = text.find(" ", found - _CHARS_BEFORE, found) + 1 or found - _CHARS_BEFORE
+            break
+    stop = start + _SNIPPET_CHARS
+    return ("…" if start else "") + text[start:stop] + ("…" if stop < len(text) else "")
+
+
+def _spans(text: str, query: SearchQuery) -> list[tuple[int, int]]:
+    # Folding changes the length, so each character is folded by itself.
+    characters = [fold(each) for each in text]
+    folded, ends = "".join(characters), list(accumulate(map(len, characters)))
+    return sorted(
+        (bisect_right(ends, start), max(bisect_left(ends, stop) + 1, bisect_right(ends, stop)))
+        for phrase in query.phrases
+        for start, stop in phrase.spans(folded)
+    )

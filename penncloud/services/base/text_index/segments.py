@@ -4,6 +4,7 @@ A segment covers some documents and is never changed. Its documents are numbered
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 
 Terms are stored in blocks. Each block has a second cell with only its terms, for searches within words.
+A term is any short text, mostly a word. An index looks up ranges of terms.
 """
 
 from __future__ import annotations
@@ -23,10 +24,9 @@ import zstandard
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import BYTES, TEXT, Codec, Columns, Layout, Record, Row, digits
-from penncloud.services.base.text_index.terms import TermRange
 from penncloud.store.table import (
     Conflict,
     PutCell,
@@ -49,6 +49,30 @@ _decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
 Document = tuple[int, str]
 # The numbers of each term as the bytes of an `array("I")`. So many lists would hold up the garbage collector.
 Postings = dict[str, bytearray]
+
+
+@frozen
+class TermRange:
+    """All terms with start <= term < stop. A document matches if it has one of them."""
+
+    start: str
+    stop: str
+
+    @property
+    def prefix(self) -> str:
+        """A text with which all its terms begin."""
+        prefix = self.start
+        while not self.stop.startswith(prefix):
+            prefix = prefix[:-1]
+        return prefix
+
+
+def only(term: str) -> TermRange:
+    return TermRange(term, term + "\0")
+
+
+def beginning_with(prefix: str) -> TermRange:
+    return TermRange(prefix, prefix + "\U0010ffff")
 
 
 def pack(value: object) -> bytes:

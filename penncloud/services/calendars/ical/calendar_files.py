@@ -18,7 +18,7 @@ from attrs import define, field
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Number, message_of, tr
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
     BadCalendarData,

@@ -14,7 +14,7 @@ from attrs import define, field
 
 from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import Number, tr
-from penncloud.platform.typed_text import with_newlines
+from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.formats.content_lines import folded, with_escaped_breaks
 

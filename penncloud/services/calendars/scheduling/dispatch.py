@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import NEUTRAL, Wording, as_sentence, speaking, tr, translate, trn
-from penncloud.platform.long_work import Pace, paced
+from penncloud.platform.scheduling.long_work import Pace, paced
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.notifications import Notification

@@ -17,7 +17,7 @@ from typing import Final, Literal
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import ROOMS, SHOWN_ROOMS, Calendars

@@ -11,7 +11,7 @@ from attrs import evolve
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import Number, tr, wording_of
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor

@@ -20,7 +20,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.notifications import Notifications
 from penncloud.services.base.records import MARK, WHOLE_ROW, Row, RowCache, RowKind, Span, json_of

@@ -18,7 +18,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.typed_text import with_newlines
+from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Column
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read

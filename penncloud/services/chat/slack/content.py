@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from attrs import define, evolve
 
-from penncloud.platform.typed_text import with_newlines
+from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.chat.slack import mattermost, mrkdwn
 from penncloud.services.chat.slack.lines import (
     BOLD,

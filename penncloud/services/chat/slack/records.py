@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.records import MARK, TEXT, RowKind, hex_digits, json_of
 from penncloud.services.chat.model import CHANNEL_ROWS
 from penncloud.store.table import Table

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.chat.slack.content import Json, files_of, object_at, objects_at, text_at
 from penncloud.services.chat.slack.export import MAX_LISTED, Export, microseconds, read_items
 from penncloud.services.chat.slack.lines import Span

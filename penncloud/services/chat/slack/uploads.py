@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from attrs import define, evolve, field
 from msgspec.structs import replace
 
-from penncloud.platform.sizes import size_text
+from penncloud.platform.text.sizes import size_text
 from penncloud.services.base.rights import SYSTEM, Edit
 from penncloud.services.chat.access import Access, unchecked_access
 from penncloud.services.chat.model import Channel, Message

@@ -18,7 +18,7 @@ from typing import Final, Literal
 from attrs import Factory, define
 from msgspec.structs import replace
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row, Slot
 from penncloud.services.base.rights import SYSTEM

@@ -7,7 +7,7 @@ from functools import cache, partial
 from html import escape
 from typing import Final
 
-from penncloud.platform.cpu_budget import CpuBudget
+from penncloud.platform.scheduling.cpu_budget import CpuBudget
 
 # For all code of one message
 MAX_HIGHLIGHTING_MS: Final = 50

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.blobs import BLOB_PREVIEWS, delete_late_previews
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.records import Codec

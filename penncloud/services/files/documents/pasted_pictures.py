@@ -18,9 +18,9 @@ import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.i18n import Number, tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.awaiting import next_or_none
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, Column, ReadOnlyRow, Row, json_of
 from penncloud.services.base.rights import Edit, Read

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import ChangeLog, Column, Loaded, LogExpired, Range, Row
 from penncloud.services.files.documents.rows import HEAD, LAST, LOG, Change, Head, read_snapshot

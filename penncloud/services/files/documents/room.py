@@ -17,7 +17,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.follower import Follower
 from penncloud.services.base.records import Loaded
 from penncloud.services.base.rights import Edit

@@ -20,8 +20,8 @@ from attrs import define, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import speaking, tr, translate, trc
-from penncloud.platform.long_work import chunks, paced
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
 from penncloud.services.files.documents.differences import compare

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Size, tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.files.documents.differences import Replacement, limited
 from penncloud.services.files.documents.updates import (
     EMPTY_UPDATE,

@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import chain
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from attrs import define, field
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.files.tree.entries import FilesError
 
 TEXT_NAME: Final = "text"

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from attrs import frozen
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.records import Columns, ReadOnlyRow, Record, Row, Span
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.tree.changes import CHANGES, KEPT_RECORDS, RECENT, UploadedFile

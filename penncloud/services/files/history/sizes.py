@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.platform.long_work import chunks, paced_sorted
+from penncloud.platform.scheduling.long_work import chunks, paced_sorted
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import USED, ReadOnlyRow
 from penncloud.services.base.rights import Read

@@ -18,7 +18,7 @@ import msgspec
 from attrs import evolve, field, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Locks
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right

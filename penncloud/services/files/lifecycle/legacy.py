@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, Literal, TypeVar
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.records import (

@@ -7,9 +7,9 @@ from typing import Final, Generic, NamedTuple
 
 from attrs import define, field, frozen
 
-from penncloud.platform.async_iterators import next_or_none
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import (

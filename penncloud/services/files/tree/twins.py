@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.rights import Read
 from penncloud.services.files.tree.cells import KINDS, entries_of_kind
 from penncloud.services.files.tree.entries import clean_name

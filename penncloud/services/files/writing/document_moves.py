@@ -15,7 +15,7 @@ from contextlib import suppress
 from attrs import define, evolve, field
 from msgspec.structs import replace
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.tree.cells import if_unchanged

@@ -37,7 +37,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.cache import ENTRY_BYTES, Cache
-from penncloud.platform.connection_table import client_key
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.base.random_codes import is_random_code

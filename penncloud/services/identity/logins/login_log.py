@@ -15,7 +15,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.connection_table import client_key
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
 from penncloud.services.base.audit.entries import FAILURES_ROW, LOGINS_ROW, AuditEntry
 from penncloud.services.base.audit.writer import AuditWriter

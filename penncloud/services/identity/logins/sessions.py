@@ -29,7 +29,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.environment import Environment
-from penncloud.platform.wall_clock import is_pending
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.records import Row
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import (

@@ -23,7 +23,7 @@ from pyotp import TOTP
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.wall_clock import is_ahead
+from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.base.records import Column, Row, json_of

@@ -27,11 +27,11 @@ from twisted.web.client import Agent, RequestTransmissionFailed, ResponseDone, R
 from twisted.web.http import PotentialDataLoss
 
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.cancellation import cancellable
 from penncloud.platform.config import Http
 from penncloud.platform.environment import Environment
+from penncloud.platform.http.request_url import request_url
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.request_url import request_url
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.formats import base64url
 from penncloud.services.identity.oidc import errors as oidc_errors

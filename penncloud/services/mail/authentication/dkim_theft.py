@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from attrs import frozen
 from twisted.names.common import ResolverBase
 
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.i18n import tr
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.common import Common

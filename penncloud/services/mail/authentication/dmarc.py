@@ -13,7 +13,7 @@ from typing import Final, Literal
 
 from attrs import evolve, frozen
 
-from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 
 Request = Literal["none", "quarantine", "reject"]
 

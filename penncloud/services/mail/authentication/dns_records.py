@@ -14,8 +14,8 @@ from twisted.internet.abstract import isIPAddress, isIPv6Address
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import DnsClient, LookupFailed
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.services.mail.authentication import wanted_records as wanted

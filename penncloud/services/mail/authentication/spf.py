@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from attrs import frozen
 
-from penncloud.platform.dns import MAX_NAME_CHARS, DnsClient, LookupFailed, is_valid_name
+from penncloud.platform.dns.lookups import MAX_NAME_CHARS, DnsClient, LookupFailed, is_valid_name
 from penncloud.platform.errors import PennCloudError
 
 Result = Literal["none", "neutral", "pass", "fail", "softfail", "temperror", "permerror"]

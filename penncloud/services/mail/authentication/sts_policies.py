@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.dns import DnsClient, LookupFailed, is_valid_name
+from penncloud.platform.dns.lookups import DnsClient, LookupFailed, is_valid_name
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.services.formats.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.authentication.host_names import POLICY_PREFIX

@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.dns_record import DnsRecord
+from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.services.mail.authentication.dkim import SigningKey
 from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
 from penncloud.services.mail.authentication.sts_policies import Policy

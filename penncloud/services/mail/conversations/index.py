@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.long_work import Pace, chunks
+from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import (
     HEX,

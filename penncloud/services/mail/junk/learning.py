@@ -21,7 +21,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Edit
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable

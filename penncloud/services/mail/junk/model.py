@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, TypeAlias
 import mmh3
 from attrs import frozen
 
-from penncloud.platform.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.mail.junk.tokens import Tokens
 
 # Tokens are hashed to this many slots. A model has two bytes for each.

@@ -15,7 +15,7 @@ import zstandard
 from attrs import define, evolve, field
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.long_work import Pace, chunks, paced
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.base.records import WHOLE_ROW, Codec
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, SEEN, MessageFlags, message_size

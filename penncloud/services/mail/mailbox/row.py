@@ -16,7 +16,7 @@ from typing import Final, Generic, TypeVar
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import Column, Columns, ReadOnlyRow, Row
 from penncloud.services.base.rights import Checked, Edit, Manage, Read

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import paced, paced_sorted
+from penncloud.platform.scheduling.long_work import paced, paced_sorted
 
 Uids: TypeAlias = "array[int]"
 

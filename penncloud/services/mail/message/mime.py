@@ -13,7 +13,7 @@ from itertools import pairwise
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.platform.long_bytes import find_bytes
+from penncloud.platform.scheduling.long_bytes import find_bytes
 from penncloud.services.formats.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.mail.message import flowed, transfer_encodings

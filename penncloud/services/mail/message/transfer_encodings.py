@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final, Literal
 
-from penncloud.platform.long_bytes import count_byte
+from penncloud.platform.scheduling.long_bytes import count_byte
 
 # Bytes decoded by one call of the C codecs, which hold the interpreter's lock.
 _DECODED_AT_ONCE: Final = 64 * 1024

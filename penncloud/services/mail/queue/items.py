@@ -33,7 +33,7 @@ from twisted.internet.task import deferLater
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
-from penncloud.platform.wall_clock import is_ahead
+from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.idempotency import DAY_AND_ID, day_of, days_with_marks
 from penncloud.services.base.records import MARK, TEXT, Column, Row, RowKind, hex_digits, json_of
 from penncloud.services.mail.storage.tombstones import (

@@ -10,7 +10,7 @@ from typing import Any, Final, Literal
 
 from attrs import define, frozen
 
-from penncloud.services.base.text_index.terms import TermRange, beginning_with, only
+from penncloud.services.base.text_index.segments import TermRange, beginning_with, only
 from penncloud.services.base.text_index.words import Phrase
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.mailbox.cells import Entry

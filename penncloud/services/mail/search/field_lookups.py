@@ -16,8 +16,7 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Read
-from penncloud.services.base.text_index.segments import Segment, decode_block, decode_numbers
-from penncloud.services.base.text_index.terms import only
+from penncloud.services.base.text_index.segments import Segment, decode_block, decode_numbers, only
 from penncloud.services.base.text_index.words import MAX_WORD_CHARS, indexed_words
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.mailbox import Mailbox

@@ -18,7 +18,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Read
@@ -29,13 +29,13 @@ from penncloud.services.base.text_index.segments import (
     Segment,
     SegmentReader,
     SegmentWriter,
+    TermRange,
     add_terms,
     decode_block,
     encode_documents,
     encode_terms,
     new_segment_id,
 )
-from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MESSAGES, Entry
 from penncloud.services.mail.mailbox.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
 from typing import Final
 
-from penncloud.platform.long_work import chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.mailbox.cells import PLACES

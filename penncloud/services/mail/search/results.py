@@ -8,8 +8,7 @@ from urllib.parse import quote
 from penncloud.platform.i18n import Listed, reader_locale, tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.search_results import Found, Result, ResultKind
-from penncloud.services.base.text_index.highlights import snippet
-from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position, snippet
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address_list

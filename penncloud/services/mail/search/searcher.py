@@ -18,7 +18,7 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.text_index.query import BadQuery
@@ -26,9 +26,10 @@ from penncloud.services.base.text_index.segments import (
     DOCUMENTS_PER_CELL,
     Document,
     Segment,
+    TermRange,
     decode_terms,
+    only,
 )
-from penncloud.services.base.text_index.terms import TermRange, only
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.mailbox.cells import ANSWERED, DELETED, FLAGGED, Entry
 from penncloud.services.mail.mailbox.folder_labels import folder_label

@@ -15,8 +15,13 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.text_index.segments import Segment, decode_block, decode_numbers
-from penncloud.services.base.text_index.terms import beginning_with, only
+from penncloud.services.base.text_index.segments import (
+    Segment,
+    beginning_with,
+    decode_block,
+    decode_numbers,
+    only,
+)
 from penncloud.services.base.text_index.words import MAX_PART_CHARS, searched_words
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.search.index import MailIndex

@@ -23,7 +23,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_bytes import join_pieces
+from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import (

@@ -16,7 +16,7 @@ from attrs import define, field, frozen
 from defusedxml.ElementTree import DefusedXMLParser, fromstring
 
 from penncloud.platform.cache import memoized
-from penncloud.platform.long_work import Pace, paced
+from penncloud.platform.scheduling.long_work import Pace, paced
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 

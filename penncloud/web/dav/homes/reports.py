@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
-from penncloud.platform.long_work import Pace, chunks, paced
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.collections.collections import (
     Entry,
     NoSuchCollection,

@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.comments.people import MENTION, author_of, present_users

@@ -10,9 +10,9 @@ import msgspec
 from msgspec.structs import replace
 from wsproto.frame_protocol import CloseReason
 
+from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import message_of, reader_locale, speaking, tr, translate
-from penncloud.platform.timeouts import Timeout
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents import messages
 from penncloud.services.files.documents.access import Document, Guest

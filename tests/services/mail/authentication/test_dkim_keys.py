@@ -5,7 +5,7 @@ from __future__ import annotations
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.authentication.dkim_keys import DkimKeys, KeyNotPublished
 from tests.services.dns_zone import Zone

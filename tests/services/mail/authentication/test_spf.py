@@ -10,7 +10,7 @@ import yaml
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.mail.authentication.spf import check_sender
 from tests.services.dns_zone import Zone
 

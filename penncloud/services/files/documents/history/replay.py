@@ -11,7 +11,7 @@ from itertools import accumulate, groupby
 from typing import Any, Final, Literal, NamedTuple
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import Pace, paced
+from penncloud.platform.scheduling.long_work import Pace, paced
 from penncloud.services.base.records import UNKNOWN, Identity
 from penncloud.services.files.documents.history.rows import AuthoredUpdate
 from penncloud.services.files.documents.shared_text import SharedText

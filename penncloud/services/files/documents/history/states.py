@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import paced
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.files.documents.history.rows import Cause, Index, Segment, State
 from penncloud.services.files.documents.replica import Cut
 from penncloud.services.files.documents.rows import Change

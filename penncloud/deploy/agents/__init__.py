@@ -1,0 +1,1 @@
+"""The agent of a machine: it starts and stops the servers, and works for the cloud in the background."""

@@ -1,0 +1,240 @@
+"""The machine that makes automatic backups: its configuration, and its access to the confirmed plan."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from os.path import expanduser, realpath
+from pathlib import Path
+from typing import Final
+
+from attrs import evolve, frozen
+from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.task import deferLater
+from twisted.logger import Logger
+
+from penncloud.deploy.cloud_access import read_records_key
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
+from penncloud.deploy.data_directory.topology import ROLES
+from penncloud.platform.config import Cluster, read_file
+from penncloud.platform.disks.plain_files import as_owner_of, replace_file
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.platform.tls.authority import is_grown
+from penncloud.services.backups.plan.agent_calls import AGENT_DATA_VERSION
+from penncloud.services.backups.plan.confirmations import Confirmations
+from penncloud.services.backups.plan.permission import NotConfirmed, Permission
+from penncloud.services.backups.plan.plan import is_bucket, parse_target
+from penncloud.services.backups.plan.plans import BackupPlans
+from penncloud.services.backups.plan.state import StoredPlan
+from penncloud.services.common import Common
+from penncloud.store.client.connect import connect_directory, connect_table, started
+from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
+from penncloud.store.coordinator.state import ClusterRecord
+
+RETRY_S: Final = 30.0
+# Our units can write here, but not below /etc.
+_STATE_DIRECTORY: Final = Path("/var/lib/penncloud")
+# The names in a data directory that have a meaning, also while they do not exist.
+_OWN_NAMES: Final = re.compile(
+    rf"(LOCK|LEFT|JOINING|RESTORING|cluster\.json|tls|etc|logs|({'|'.join(ROLES)})-[0-9]+)(\..*)?"
+)
+
+
+@frozen
+class BackupHost:
+    """A machine with a data directory (`layout`) or a file (`config`). Methods raise ConfigurationError."""
+
+    cluster: Cluster
+    layout: Layout | None = None
+    config: str = ""
+
+    def read_setup(self) -> SavedSetup:
+        if self.layout is not None:
+            return SavedSetup.of_directory(self.layout)
+        if not self.config:
+            raise ConfigurationError("it is known only with --data or --config")
+        return SavedSetup.of_file(self.config)
+
+    def check_directory(self, permission: Permission) -> None:
+        """Refuse an unconfirmed target among the files of the servers, where it could stop them."""
+        target = parse_target(permission.stored.plan.target)
+        if not (is_bucket(target) or permission.is_target_confirmed) and self._is_own_place(target):
+            raise NotConfirmed(
+                "the directory is among the cloud's own files, so it needs a confirmation"
+            )
+
+    def _is_own_place(self, directory: str) -> bool:
+        path = Path(realpath(expanduser(directory)))
+        places = [self.cluster.tls_dir]
+        if self.config:
+            places += [keys.get("data_dir", "") for keys in read_file(self.config).values()]
+        if self.layout is not None:
+            root = Path(realpath(self.layout.root))
+            names = (each.name for each in (path, *path.parents) if each.parent == root)
+            places += [str(root / name) for name in names if _OWN_NAMES.fullmatch(name)]
+        return any(path.is_relative_to(realpath(each)) for each in places if each)
+
+    @asynccontextmanager
+    async def confirmations(
+        self, environment: Environment, plans: BackupPlans
+    ) -> AsyncIterator[Confirmations]:
+        """`environment` has an administrator's certificate."""
+        if self.cluster.store.url or not self.cluster.coordinators:
+            have_all = partial(self._have_all_machines, environment, plans)
+            async with self._database_records(environment) as records:
+                yield Confirmations(plans, records, have_all)
+            return
+        coordinators = CoordinatorClient(environment, self.cluster)
+
+        async def can_hide(_: StoredPlan) -> bool:
+            agents = [node for node in (await coordinators.view()).nodes if node.role == "agent"]
+            return all(each.data_version >= AGENT_DATA_VERSION for each in agents)
+
+        async with started(coordinators):
+            yield Confirmations(plans, coordinators, can_hide)
+
+    @asynccontextmanager
+    async def _database_records(self, environment: Environment) -> AsyncIterator[ClusterRecords]:
+        files = _FileRecords(self._directory)
+        tls = self.layout.tls if self.layout is not None else self.cluster.tls_dir
+        key = read_records_key(Path(tls)) if tls and self.cluster.store.url else None
+        if key is None:
+            yield files
+            return
+        async with started(connect_directory(environment, self.cluster, key=key)) as shared:
+            yield _MirroredRecords(shared, files, b"null" if is_grown(Path(tls)) else b"")
+
+    async def _have_all_machines(
+        self, environment: Environment, plans: BackupPlans, confirmed: StoredPlan
+    ) -> bool:
+        """Return whether each machine with an agent has the secrets in its own file, as this one does."""
+        if self.layout is not None:
+            return True  # Machines that have joined share the record.
+        if not (self.config and self.cluster.store.url):
+            return False
+        sections = read_file(self.config)
+        own = filter(None, (sections.get(role, {}).get("id") for role in ROLES))
+        holders = await plans.add_holders(confirmed, own)
+        async with started(connect_directory(environment, self.cluster)) as directory:
+            needed = {node.id for node in (await directory.view()).nodes if node.agent}
+        return bool(needed) and needed.issubset(holders)
+
+    @property
+    def _directory(self) -> Path:
+        if self.layout is not None:
+            return self.layout.etc
+        beside = Path(self.config).absolute().parent
+        is_installed = beside.is_relative_to("/etc") and _STATE_DIRECTORY.is_dir()
+        return _STATE_DIRECTORY if is_installed else beside
+
+
+@frozen
+class _FileRecords:
+    """Stands for the `ClusterRecords` on a host without their key.
+
+    It takes whole names, and has no versions.
+    """
+
+    directory: Path
+
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
+        path = self.directory / f"{prefix}.json"
+        try:
+            return {prefix: ClusterRecord(value=path.read_bytes())}
+        except FileNotFoundError:
+            return {}
+        except OSError as error:
+            raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        try:
+            with as_owner_of(self.directory):
+                replace_file(self.directory / f"{name}.json", value, 0o600)
+        except OSError as error:
+            raise ConfigurationError(f"{self.directory}: {error.strerror}") from error
+
+
+@frozen
+class _MirroredRecords:
+    """Records in PostgreSQL with a copy in this machine's files, where 0.4 has them. It takes whole names.
+
+    Without a record, any plan counts as confirmed, and a frontend can delete records. So the copy replaces a
+    missing one, or else `default` does.
+    """
+
+    shared: ClusterRecords
+    files: _FileRecords
+    default: bytes
+
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
+        copy = (await read_record(self.files, prefix)).value
+        value = await update_record(self.shared, prefix, lambda old: old or copy or self.default)
+        if value != copy:
+            await self.files.write_record(prefix, value, 0)
+        record = await read_record(self.shared, prefix)
+        return {prefix: record if record.value else ClusterRecord(value)}
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        await self.shared.write_record(name, value, expected_version)
+        await self.files.write_record(name, value, 0)
+
+
+class PlanProtection:
+    """Creates the record of the confirmed plan when an agent starts.
+
+    If that were left to the first backup, whoever sets the first plan would have it confirmed.
+    """
+
+    log = Logger()
+
+    def __init__(self, environment: Environment, host: BackupHost) -> None:
+        tls_dir = host.cluster.tls_dir
+        self._environment = evolve(
+            environment, credentials=Credentials.at(tls_dir, ADMIN) if tls_dir else None
+        )
+        self._host = host
+        self._running: Deferred[None] | None = None
+
+    def start(self) -> None:
+        cluster, credentials = self._host.cluster, self._environment.credentials
+        # An agent without the administrator's key makes no backups.
+        has_key = credentials is None or Path(credentials.key).exists()
+        if has_key and (cluster.coordinators or cluster.store.url):
+            self._running = Deferred.fromCoroutine(self._run())
+
+    async def stop(self) -> None:
+        running, self._running = self._running, None
+        if running is not None:
+            running.cancel()
+            with suppress(CancelledError):
+                await running
+
+    async def _run(self) -> None:
+        pause_s = 0.0
+        while True:
+            await deferLater(self._environment.reactor, pause_s)
+            pause_s = min(RETRY_S, 2 * pause_s + 1)
+            try:
+                await self._protect()
+            except (PennCloudError, ValueError) as error:
+                self.log.debug("the plan of backups is not protected yet: {why}", why=str(error))
+            except Exception:  # noqa: BLE001 - the next attempt may succeed
+                if self._running is not None:
+                    self.log.failure("cannot protect the plan of backups")
+            else:
+                return
+            if self._running is None:  # A call has turned the cancellation into its own error.
+                return
+
+    async def _protect(self) -> None:
+        environment, cluster = self._environment, self._host.cluster
+        async with started(connect_table(environment, cluster)) as table:
+            plans = BackupPlans(Common(table, environment, cluster))
+            async with self._host.confirmations(environment, plans) as confirmations:
+                await confirmations.protect()

@@ -1,0 +1,65 @@
+"""The agent's part in automatic backups: it runs `penncloud backup-plan run`, at most once at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from twisted.logger import Logger
+
+from penncloud.platform.children.child import Child
+from penncloud.platform.children.commands import python_command
+from penncloud.platform.children.supervisor import ProcessExit
+from penncloud.platform.environment import Environment
+from penncloud.rpc.protocol import Calls, RpcProtocol
+from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
+
+MAX_RUN_S: Final = 48 * 3600
+
+_log = Logger()
+
+
+class _Command(Child):
+    def outReceived(self, data: bytes) -> None:
+        for line in filter(None, data.decode("utf-8", "replace").splitlines()):
+            _log.info("backup: {line}", line=line)
+
+
+class BackupProcess:
+    """`options` select the cloud for the command. The process ends with the agent's."""
+
+    _child: Child
+
+    def __init__(self, environment: Environment, options: Sequence[str]) -> None:
+        self._reactor = environment.reactor
+        self._command = [
+            *python_command("penncloud.cli", "backup-plan", "run"),
+            *(f"--parent={environment.pid}", *options),
+        ]
+        self._run = BackupRun(False, "the agent was restarted during the backup")
+
+    def serve(self, calls: Calls) -> None:
+        calls.on_call(RunBackupPlan, self._wait)
+
+    async def _wait(self, connection: RpcProtocol, call: RunBackupPlan) -> BackupRun:
+        if call.may_start and not self._run.is_running:
+            self._child = _Command(self._reactor, self._ended)
+            self._child.spawn(self._command)
+            self._child.kill_after(MAX_RUN_S)
+            self._run = BackupRun(True)
+        if self._run.is_running:
+            ended = self._child.wait()
+            await ended.addTimeout(WAIT_S, self._reactor, onTimeoutCancel=lambda *_: None)
+        return self._run
+
+    def _ended(self, status: ProcessExit) -> None:
+        error = ""
+        if status.exit_code != 0:
+            output = status.output.strip()
+            if self._child.has_timed_out:
+                output = f"penncloud: the backup was ended after {MAX_RUN_S // 3600} hours"
+            _log.warn("the backup has failed: {output}", output=output or str(status))
+            _, is_explained, error = output.rpartition("penncloud: ")
+            if not is_explained:
+                error = "the process of the backup has died; see the agent's log"
+        self._run = BackupRun(False, error)

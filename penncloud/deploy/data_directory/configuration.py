@@ -1,0 +1,442 @@
+"""Configuration files of a local cluster: DIR/etc/ID.toml for each server and the agent.
+
+The files also store the topology for the next start. Keys that follow from the topology are written at
+every start. All other keys keep the values that the administrator has set.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import parse_qs, urlsplit
+
+import msgspec
+from attrs import evolve, frozen
+
+from penncloud.deploy.data_directory import url_choice
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import ROLES, Server, Topology
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import (
+    SECRET_KEYS,
+    SECTIONS,
+    Agent,
+    Cluster,
+    Http,
+    Section,
+    check_value,
+    cluster_section,
+    current_sections,
+    plain_value,
+    read_file,
+    read_sections,
+    section,
+)
+from penncloud.platform.disks.plain_files import replace_file
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.http.public_address import typed_url
+from penncloud.platform.legacy import OLD_KEYS, check_secret_file, successors, without_old_keys
+from penncloud.platform.resources import worker_count
+from penncloud.platform.text.toml_files import read_toml, warn
+from penncloud.platform.tls.removed_machines import machine_number
+from penncloud.rpc.endpoints import address_text
+
+Document = dict[str, dict[str, Any]]
+
+# The servers of a local cluster share the machine's cores, and each worker needs 70 MiB.
+_MAX_WORKERS: Final = 2
+_LB_URL: Final = ("http", "lb_url")
+
+
+@frozen
+class Setting:
+    """A configuration key that `penncloud up --set` changes in every file that has the section."""
+
+    section: str
+    key: str
+    value: Any
+
+
+def parse_setting(text: str) -> Setting:
+    """Parse `SECTION.KEY=VALUE`, for example `smtp.relay_port=2525`.
+
+    Raises ConfigurationError, also for secrets, because other users of the machine can read the command line.
+    """
+    name, equals, value = text.partition("=")
+    section_name, dot, key = name.strip().partition(".")
+    if key.strip() in SECRET_KEYS:
+        is_admin = key.strip() == "admin_password"
+        instead = "use --admin-password-stdin" if is_admin else "use `penncloud settings --secret`"
+        raise ConfigurationError(
+            f"--set {name.strip()}: not allowed, because other users can read the command line; {instead}"
+        )
+    if section_name == "store" and _has_password(value, f"--set {text}"):
+        raise ConfigurationError(
+            f"--set {name.strip()}: contains a password, which other users can read on the command line;"
+            " write it to ~/.pgpass"
+        )
+    kind: type[Any] | None = SECTIONS.get(section_name)
+    if not equals or not dot or kind is None:
+        raise ConfigurationError(
+            f"--set {text}: expected SECTION.KEY=VALUE, where SECTION is one of {', '.join(SECTIONS)}"
+        )
+    key = key.strip()
+    if (section_name, key) == _LB_URL:
+        return Setting(*_LB_URL, typed_url(value.strip().strip("\"'"), f"--set {text}"))
+    if key in OLD_KEYS.get(section_name, {}):
+        old_key = (key, OLD_KEYS[section_name][key])
+        kind = msgspec.defstruct("OldSection", [old_key], bases=(Section,), kw_only=True)
+    return Setting(section_name, key, _parse_value(kind, key, value.strip(), f"--set {text}"))
+
+
+def _has_password(url: str, context: str) -> bool:
+    try:
+        parts = urlsplit(url)
+    except ValueError as error:
+        raise ConfigurationError(f"{context}: {error}") from error
+    return parts.password is not None or "password" in parse_qs(parts.query)
+
+
+def _parse_value(kind: type[Any], key: str, text: str, context: str) -> Any:
+    """Convert `text` to the type of the key: try JSON, then a string, then a comma-separated list."""
+    candidates: list[Any] = [text]
+    try:
+        candidates.insert(0, json.loads(text))
+    except ValueError:
+        candidates.append(re.findall(r"[^\s,;]+", text))
+    errors = []
+    for candidate in candidates:
+        try:
+            section(kind, {key: candidate}, context)
+        except ConfigurationError as error:
+            errors.append(error)
+        else:
+            if problem := check_value(key, candidate):
+                raise ConfigurationError(f"{context}: {problem}")
+            return plain_value(key, candidate, context)
+    raise errors[0]
+
+
+def to_toml(document: Mapping[str, Mapping[str, Any]]) -> str:
+    """Format sections of strings, numbers, booleans and lists as TOML."""
+    lines = [
+        "# Written by `penncloud up`, which overwrites ids, addresses and ports at every start."
+    ]
+    for name, values in document.items():
+        lines += ["", f"[{name}]"]
+        lines += [f"{key} = {_toml_value(value)}" for key, value in values.items()]
+    return "\n".join(lines) + "\n"
+
+
+def _toml_value(value: Any) -> str:
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, list):
+        return "[" + ", ".join(_toml_value(item) for item in value) + "]"
+    if isinstance(value, str):
+        # A JSON string is a valid TOML string, except for the control character DEL.
+        return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
+    return repr(value)
+
+
+def _current_settings(settings: Sequence[Setting], topology: Topology) -> list[Setting]:
+    """Return the settings with successors instead of the keys of earlier releases."""
+    given: Document = {}
+    for setting in settings:
+        given.setdefault(setting.section, {})[setting.key] = setting.value
+    check_secret_file(given.get("cluster", {}).get("secret_file"), topology.tls, "--tls off")
+    given["lb"] = {"host": topology.host, "advertise": topology.advertise} | given.get("lb", {})
+    return [
+        Setting(name, key, value)
+        for name, values in successors(given, "--set ").items()
+        for key, value in values.items()
+    ] + [each for each in settings if each.key not in OLD_KEYS.get(each.section, {})]
+
+
+def _read_current_keys(path: Path) -> Document:
+    """Read a generated file, which `legacy.remove_obsolete_keys` may not have converted yet."""
+    return current_sections(without_old_keys(read_sections(path)), f"{path}: ")
+
+
+def remove_admin_password(layout: Layout) -> None:
+    """Remove the first administrator's password from the files."""
+    for path in layout.etc.glob("http-*.toml"):
+        document = read_toml(str(path))
+        if document.get("http", {}).pop("admin_password", ""):
+            replace_file(path, to_toml(document).encode(), 0o600)
+
+
+def is_single(layout: Layout) -> bool:
+    """Return whether the previous start ran all servers in one process. Raises ConfigurationError.
+
+    This also reads files of earlier versions.
+    """
+    path = layout.first_configuration("agent")
+    return path.exists() and bool(read_toml(str(path)).get("agent", {}).get("single", False))
+
+
+def read_topology(layout: Layout) -> Topology | None:
+    """Return the topology of the previous start, or None for a new cluster. Raises ConfigurationError."""
+    agent_file = layout.first_configuration("agent")
+    if not agent_file.exists():
+        return None
+    document = read_file(str(agent_file))
+    agent = section(Agent, document.get("agent", {}), "[agent]")
+    cluster = section(Cluster, document.get("cluster", {}), "[cluster]")
+    servers = []
+    for path in sorted(layout.etc.glob("*-*.toml")):
+        role, _, number = path.stem.rpartition("-")
+        if role in ROLES and number.isdecimal():
+            values: Any = section(
+                SECTIONS[role], read_file(str(path)).get(role, {}), f"{path}: [{role}]"
+            )
+            mail_ports = (values.imap_port, values.submission_port) if role == "lb" else ()
+            server = Server(role, path.stem, values.port, values.metrics_port, *mail_ports)
+            servers.append(evolve(server, proxy_port=getattr(values, "proxy_port", 0)))
+    servers.sort(key=lambda server: (ROLES.index(server.role), len(server.id), server.id))
+    # `--tls off` writes an empty string.
+    tls = bool(document.get("cluster", {}).get("tls_dir", True))
+    own = Topology(
+        cluster.domain, agent.host, agent.advertise, agent.port, tuple(servers), tls, agent.single
+    )
+    # Earlier releases name no machine, and only its own coordinators.
+    listed = cluster.coordinators if cluster.machine else []
+    others = tuple(address for address in listed if address not in own.coordinators)
+    return evolve(own, number=machine_number(agent_file.stem), other_coordinators=others)
+
+
+def read_cluster(layout: Layout) -> Cluster:
+    """Return the sections [cluster] and [store] of a local cluster. Raises ConfigurationError."""
+    path = layout.first_configuration("agent")
+    try:
+        is_new = not path.exists()
+    except PermissionError as error:
+        raise ConfigurationError(f"{path}: {error.strerror}") from error
+    return Cluster() if is_new else cluster_section(_read_current_keys(path), f"{path}: ")
+
+
+def write_configuration(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> None:
+    """Write the files of all servers and the agent. Delete the files of removed servers.
+
+    Raises ConfigurationError if a setting is invalid or follows from the topology.
+    """
+    settings = _current_settings(settings, topology)
+    _refuse_derived_keys(layout, topology, settings)
+    present_url = current_value(layout, (), *_LB_URL) or ""
+    url_choice.note_automatic(layout, balancer_url(layout, topology, settings), present_url)
+    url_choice.note_choice(layout, chosen_url(layout, settings))
+    derived = {topology.agent_id: ("agent", _agent_keys(topology))}
+    # Mail servers come first, because frontends on standby have a copy of their settings.
+    for server in sorted(topology.servers, key=lambda server: server.role != "smtp"):
+        derived[server.id] = (server.role, _server_keys(layout, topology, settings, server))
+    settings = [each for each in settings if (each.section, each.key) != _LB_URL]
+    cluster_keys = _cluster_keys(layout, topology)
+    smtp_standby = current_value(layout, settings, "http", "smtp_standby") and topology.of("smtp")
+    proxy_ports = {server.id: server.proxy_port for server in topology.servers}
+    for node_id, (role, keys) in derived.items():
+        defaults = {"workers": _worker_count(topology)} if role == "http" else {}
+        # Unlike the other ports, a setting may replace this one.
+        proxy = {"proxy_port": proxy_ports[node_id]} if proxy_ports.get(node_id) else {}
+        others: Document = {}
+        if smtp_standby and role == "smtp":
+            others["http"] = {"smtp_standby": True}
+        elif smtp_standby and role == "http":
+            others["smtp"] = read_file(str(layout.first_configuration("smtp")))["smtp"]
+        elif role == "http" and (resolver := current_value(layout, settings, "smtp", "resolver")):
+            others["smtp"] = {"resolver": resolver}  # for the check of recipients' domains
+        sections = {"cluster": cluster_keys, "store": {}, role: keys | proxy}
+        _write(
+            layout.configuration(node_id),
+            role,
+            sections,
+            settings,
+            defaults=defaults,
+            others=others,
+        )
+    for path in layout.etc.glob("*-*.toml"):
+        if path.stem not in derived:
+            path.unlink()
+
+
+def _refuse_derived_keys(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> None:
+    derived = {"cluster": _cluster_keys(layout, topology), "agent": _agent_keys(topology)}
+    for role, server in {each.role: each for each in topology.servers}.items():
+        derived[role] = _server_keys(layout, topology, settings, server)
+    for each in settings:
+        if each.key in derived.get(each.section, ()) and (each.section, each.key) != _LB_URL:
+            raise ConfigurationError(
+                f"--set {each.section}.{each.key}: set by other options of `penncloud up`"
+            )
+
+
+def copy_configuration(layout: Layout) -> dict[Path, Document]:
+    """Return the contents of all files, for `restore_configuration`. Raises ConfigurationError."""
+    return {path: read_sections(path) for path in layout.etc.glob("*-*.toml")}
+
+
+def restore_configuration(layout: Layout, files: Mapping[Path, Document]) -> None:
+    """Write these files again, and delete all others. Raises ConfigurationError."""
+    for path, document in files.items():
+        if not path.exists() or read_sections(path) != document:
+            replace_file(path, to_toml(document).encode(), 0o600)
+    for path in set(layout.etc.glob("*-*.toml")) - files.keys():
+        path.unlink()
+    if not files:
+        url_choice.forget(layout)
+
+
+def _write(
+    path: Path,
+    role: str,
+    derived: Document,
+    settings: Sequence[Setting],
+    *,
+    defaults: Mapping[str, Any],
+    others: Document,
+) -> None:
+    """Write a server's file if it changes.
+
+    derived: keys that follow from the topology.
+    defaults: keys of the role's section when the file is created.
+    others: sections of other roles that the server needs.
+    """
+    before: Document = read_file(str(path)) if path.exists() else {}
+    kept = before or _similar_file(path, role)
+    kept = {**kept, role: {**defaults, **kept.get(role, {})}}
+    after = {name: {**kept.get(name, {}), **keys} for name, keys in derived.items()}
+    for setting in settings:
+        if setting.section in after:
+            after[setting.section][setting.key] = setting.value
+    cluster_section(after, f"{path}: ")
+    section(SECTIONS[role], after[role], f"{path}: [{role}]")
+    after = {name: values for name, values in after.items() if values} | others
+    if after != before:
+        replace_file(path, to_toml(after).encode(), 0o600)
+
+
+def _similar_file(path: Path, role: str) -> Document:
+    """Read the settings that a new server inherits from another server, preferably of the same role."""
+    files = sorted(path.parent.glob("*-*.toml"))
+    same_role = [file for file in files if file.stem.rpartition("-")[0] == role]
+    return read_file(str((same_role or files)[0])) if files else {}
+
+
+def _cluster_keys(layout: Layout, topology: Topology) -> dict[str, Any]:
+    return {
+        "coordinators": topology.coordinators,
+        "machine": topology.machine,
+        "domain": topology.domain,
+        "tls_dir": str(layout.tls) if topology.tls else "",
+    }
+
+
+def _agent_keys(topology: Topology) -> dict[str, Any]:
+    return {
+        "id": topology.agent_id,
+        "host": topology.host,
+        "advertise": topology.advertise,
+        "port": topology.agent_port,
+        "single": topology.single,
+    }
+
+
+def _server_keys(
+    layout: Layout, topology: Topology, settings: Sequence[Setting], server: Server
+) -> dict[str, Any]:
+    keys: dict[str, Any] = {
+        "id": server.id,
+        "host": topology.host_of(server),
+        "advertise": topology.advertise,
+        "port": server.port,
+        "metrics_port": server.metrics_port,
+        "agent": address_text(topology.public_host, topology.agent_port),
+    }
+    if server.role in ("coordinator", "storage"):
+        keys["data_dir"] = str(layout.data(server.id))
+    if server.role == "coordinator":
+        keys["expect_storage"] = len(topology.of("storage"))
+        keys["follow_machines"] = True
+    if server.role == "http":
+        keys["lb_url"] = public_url(layout, topology, settings)
+        for service in ("imap", "submission"):
+            keys[f"{service}_url"] = _mail_url(layout, topology, settings, service)
+    if server.role == "lb":
+        keys["imap_port"] = server.imap_port
+        keys["submission_port"] = server.submission_port
+    return keys
+
+
+def _worker_count(topology: Topology) -> int:
+    """Return the number of workers of each web frontend."""
+    share = worker_count("auto") // len(topology.of("http"))
+    # A single worker has no advantage over none.
+    return min(share, _MAX_WORKERS) if share > 1 else 0
+
+
+def current_value(layout: Layout, settings: Sequence[Setting], role: str, key: str) -> Any:
+    """Return the value of a key: the new setting, or the one in the first server's file, or None.
+
+    `role` is the name of the section, which can also be "cluster".
+    """
+    for setting in reversed(settings):
+        if (setting.section, setting.key) == (role, key):
+            return setting.value
+    path = layout.first_configuration("agent" if role == "cluster" else role)
+    return _read_current_keys(path).get(role, {}).get(key) if path.exists() else None
+
+
+def public_url(layout: Layout, topology: Topology, settings: Sequence[Setting] = ()) -> str:
+    """Return the address of the cloud in browsers."""
+    return chosen_url(layout, settings) or balancer_url(layout, topology, settings)
+
+
+def chosen_url(layout: Layout, settings: Sequence[Setting] = ()) -> str:
+    """Return the `lb_url` that the administrator has set, or "". Raises ConfigurationError."""
+    url = current_value(layout, settings, *_LB_URL) or ""
+    if Setting(*_LB_URL, url) in settings or url_choice.is_chosen(layout, url):
+        try:
+            return typed_url(url, f"{layout.first_configuration('http')}: lb_url")
+        except ConfigurationError as error:
+            warn(f"{error}; the value is ignored")
+            return url_choice.latest_choice(layout)
+    return ""
+
+
+def balancer_url(layout: Layout, topology: Topology, settings: Sequence[Setting] = ()) -> str:
+    """Return the URL of this machine's load balancer, without a proxy in front."""
+    names = current_value(layout, settings, "cluster", "acme_names")
+    scheme = "https" if names or current_value(layout, settings, "lb", "tls_cert") else "http"
+    address = address_text(_public_host(layout, topology, settings), topology.of("lb")[0].port)
+    return f"{scheme}://{address.removesuffix(':443' if scheme == 'https' else ':80')}/"
+
+
+def _mail_url(layout: Layout, topology: Topology, settings: Sequence[Setting], service: str) -> str:
+    """Return the address of the load balancer for mail programs: its port with TLS if it has one."""
+    host = _public_host(layout, topology, settings)
+    if is_loopback(host) and not is_loopback(topology.host):
+        # The ports are public, and have no other name. That is usual in a container.
+        host = urlsplit(chosen_url(layout, settings)).hostname or host
+    port = current_value(layout, settings, "lb", f"{service}s_port")
+    if port:
+        return f"{service}s://{address_text(host, port)}"
+    port = getattr(topology.of("lb")[0], f"{service}_port")
+    return f"{service}://{address_text(host, port)}"
+
+
+def _public_host(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> str:
+    names = current_value(layout, settings, "cluster", "acme_names")
+    host = names[0].removesuffix(".") if names else topology.public_host
+    # On some systems, localhost is only 127.0.0.1.
+    return "localhost" if host == "127.0.0.1" else host
+
+
+def has_workers(layout: Layout, node_id: str) -> bool:
+    """Return whether a web frontend is configured to have workers; False if its file is invalid."""
+    try:
+        document = read_file(str(layout.configuration(node_id)))
+        return worker_count(section(Http, document.get("http", {}), "[http]").workers) > 0
+    except ConfigurationError:
+        return False

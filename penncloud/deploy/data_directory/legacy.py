@@ -1,0 +1,39 @@
+"""Converts the configuration files that earlier releases have generated."""
+
+from __future__ import annotations
+
+from penncloud.deploy.data_directory.configuration import Document, to_toml
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.platform.config import read_sections
+from penncloud.platform.disks.plain_files import replace_file
+from penncloud.platform.legacy import replace_old_keys, successor_keys, without_old_keys
+from penncloud.platform.text.toml_files import warn
+
+
+def remove_obsolete_keys(layout: Layout) -> None:
+    """Replace the keys of earlier releases in the generated files. Raises ConfigurationError.
+
+    A successor can belong in the files of other servers than the old key.
+    """
+    files = {path: read_sections(path) for path in sorted(layout.etc.glob("*-*.toml"))}
+    merged: Document = {}
+    for document in files.values():
+        for name, values in document.items():
+            merged[name] = values | merged.get(name, {})
+    if merged == without_old_keys(merged):
+        return
+    # Version 0.1 set this key in every cloud, so it is not a choice of the administrator.
+    if merged.get("cluster", {}).pop("secret_file", "") and not merged["cluster"].get("tls_dir"):
+        warn(
+            f"{layout.etc}: without TLS, other users of this machine can connect to the servers,"
+            " because secret_file is no longer used: start with `--tls on`"
+        )
+    current = replace_old_keys(merged, f"{layout.etc}: ")
+    for name, key in successor_keys(merged):
+        for path, document in files.items():
+            if name in ("cluster", path.stem.rpartition("-")[0]):
+                document.setdefault(name, {}).setdefault(key, current[name][key])
+    # The old keys are removed last, so that a crash loses no value.
+    for convert in (dict, without_old_keys):
+        for path, document in files.items():
+            replace_file(path, to_toml(convert(document)).encode(), 0o600)

@@ -1,0 +1,116 @@
+"""The configuration that an encrypted backup carries, so that a new machine can become the same cloud.
+
+It has no certificate between servers and no key of their authority: a new cloud makes its own. It also lacks
+[store], because a restored cloud must not overwrite the database or bucket of the original, and
+`min_members`, because a new cloud with fewer copies would refuse all writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration, Values
+from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.platform.config import Store, cluster_section, read_file
+from penncloud.platform.errors import ConfigurationError
+
+# The ports that need a certificate, each with the key for it.
+_TLS_PORTS: Final = {
+    "lb.clear_port": "lb.tls_key",
+    "lb.imaps_port": "imap.tls_key",
+    "lb.submissions_port": "smtp.tls_key",
+    "smtp.submissions_port": "smtp.tls_key",
+}
+
+
+class SavedSetup(msgspec.Struct, frozen=True):
+    """The shared configuration, and the `penncloud up` options of the machine that made the backup.
+
+    `withheld` are the keys that were left out, because the plan of backups was not confirmed.
+    """
+
+    cloud: CloudConfiguration = msgspec.field(default_factory=CloudConfiguration)
+    host: str = ""
+    advertise: str = ""
+    single: bool = False
+    has_external_store: bool = False
+    withheld: tuple[str, ...] = ()
+
+    def without_secrets(self) -> SavedSetup:
+        """Leave out passwords and private keys, and the certificates that are useless without these."""
+        values = self.cloud.values
+        names = tuple(
+            name for name in sorted(values) if shared.is_secret(name) or shared.is_file(name)
+        )
+        cloud = replace(self.cloud, values=shared.changed(values, dict.fromkeys(names)), paths={})
+        return replace(self, cloud=cloud, withheld=names)
+
+    def for_new_cloud(self, given: Collection[str]) -> SavedSetup:
+        """Return a setup that starts with the `given` keys, although other withheld ones are missing."""
+        missing = tuple(name for name in self.withheld if name not in given)
+        if "cluster.acme_names" in (*self.cloud.values, *given):
+            return replace(self, withheld=missing)
+        ports = {
+            name: port
+            for name, port in self.cloud.ports.items()
+            if _TLS_PORTS.get(name) not in missing
+        }
+        # Users of a cloud that had HTTPS must not send their passwords without it.
+        host = "" if "lb.tls_key" in missing else self.host
+        return replace(self, cloud=replace(self.cloud, ports=ports), host=host, withheld=missing)
+
+    @property
+    def text(self) -> str:
+        return msgspec.json.encode(self).decode()
+
+    @classmethod
+    def parse(cls, text: str) -> SavedSetup:
+        """No text is the defaults. Raises ConfigurationError."""
+        try:
+            return msgspec.json.decode(text or "{}", type=cls)
+        except msgspec.MsgspecError as error:
+            raise ConfigurationError(
+                f"the backup's configuration is of a later release: {error}"
+            ) from error
+
+    @classmethod
+    def of_directory(cls, layout: Layout) -> SavedSetup:
+        """Raises ConfigurationError."""
+        topology = read_topology(layout)
+        if topology is None:
+            raise ConfigurationError(f"{layout.etc} has no configuration")
+        local = shared.read_local(layout)
+        return cls(
+            replace(local, values=_saved(local.values)),
+            topology.host,
+            topology.advertise,
+            topology.single,
+            read_cluster(layout).store != Store(),
+        )
+
+    @classmethod
+    def of_file(cls, path: str) -> SavedSetup:
+        """Read the file of a host that is configured by hand. Raises ConfigurationError."""
+        document = read_file(path)
+        cluster = cluster_section(document, f"{path}: ")
+        values = {}
+        for role, keys in document.items():
+            for key, value in keys.items():
+                # Here, `lb_url` can be the address of a balancer that the new cloud does not have.
+                if not shared.is_shared(name := f"{role}.{key}") or name == shared.LB_URL:
+                    continue
+                if not shared.is_file(name):
+                    values[name] = value
+                elif value and not shared.is_server_file(value, cluster.tls_dir):
+                    values[name] = shared.read_named_file(name, value)
+        return cls(CloudConfiguration(_saved(values)), has_external_store=cluster.store != Store())
+
+
+def _saved(values: Values) -> Values:
+    return shared.changed(values, {"cluster.min_members": None})

@@ -1,0 +1,69 @@
+"""Tells an `lb_url` that the administrator has chosen from one that follows from the machine's ports.
+
+The files of the frontends have the key in both cases, and release 0.5 would refuse a further key there. So
+DIR/etc/lb_url.json lists the automatic values. Any other one is a choice, also if it was made with an editor.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.platform.disks.plain_files import replace_file
+from penncloud.platform.errors import ConfigurationError
+
+_FILE: Final = "lb_url.json"
+# More than one, because the files get an earlier value again after a failed start.
+_MAX_AUTOMATIC: Final = 16
+
+
+class Notes(msgspec.Struct, frozen=True):
+    """`chosen` is the latest choice, which can be equal to an automatic value."""
+
+    automatic: list[str] = []
+    chosen: str = ""
+
+
+def is_chosen(layout: Layout, url: str) -> bool:
+    """Return whether a value in the files is a choice. Raises ConfigurationError."""
+    notes = read(layout)
+    return url == notes.chosen or (bool(notes.automatic) and url not in notes.automatic)
+
+
+def latest_choice(layout: Layout) -> str:
+    return read(layout).chosen
+
+
+def note_choice(layout: Layout, url: str) -> None:
+    """Call this before the files get a chosen value, or with "" when they lose it."""
+    write(layout, Notes(read(layout).automatic, url))
+
+
+def note_automatic(layout: Layout, url: str, present: str) -> None:
+    """Call this before the files can get an automatic value instead of `present`."""
+    notes = read(layout)
+    new = [url] if is_chosen(layout, present) else [url, present]
+    automatic = [each for each in dict.fromkeys([*new, *notes.automatic]) if each]
+    write(layout, Notes(automatic[:_MAX_AUTOMATIC], notes.chosen))
+
+
+def forget(layout: Layout) -> None:
+    """Call this when the files are deleted."""
+    (layout.etc / _FILE).unlink(missing_ok=True)
+
+
+def read(layout: Layout) -> Notes:
+    path = layout.etc / _FILE
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Notes)
+    except FileNotFoundError:
+        return Notes()
+    except (OSError, msgspec.MsgspecError) as error:
+        raise ConfigurationError(f"cannot read {path}: {error}") from error
+
+
+def write(layout: Layout, notes: Notes) -> None:
+    if notes != read(layout):
+        replace_file(layout.etc / _FILE, msgspec.json.encode(notes), 0o600)

@@ -1,0 +1,1 @@
+"""How a machine joins and leaves a cloud, and how its secrets are replaced."""

@@ -1,0 +1,59 @@
+"""Locks a data directory for the agent, or for a command that must be alone in it."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import sys
+from contextlib import suppress
+
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.machine_removal import require_member
+from penncloud.platform.disks.disk_problems import (
+    DISK_VARIABLE,
+    mount_advice,
+)
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.errors import ConfigurationError, DirectoryLocked
+
+
+def lock_directory(layout: Layout) -> DirectoryLock:
+    """Create and lock the data directory. Raises ConfigurationError if a cluster is running in it."""
+    require_member(layout)
+    _require_disk(layout)
+    layout.create()
+    _end_interrupted_restore(layout)
+    try:
+        lock = DirectoryLock(str(layout.root))
+    except DirectoryLocked as error:
+        raise ConfigurationError(
+            f"the cluster in {layout.root} is already running (agent pid {layout.agent_pid()});"
+            f" stop it with `penncloud down --data {layout.root}`"
+        ) from error
+    layout.give_to_owner()
+    return lock
+
+
+def _require_disk(layout: Layout) -> None:
+    """Raise ConfigurationError if an installed service would create a cloud. Others get a warning."""
+    # Removed, because the servers of this directory need no check of their own.
+    disk = os.environ.pop(DISK_VARIABLE, "")
+    if layout.etc.exists() and any(each.suffix == ".toml" for each in layout.etc.iterdir()):
+        return
+    if disk:
+        how = "" if disk == "/" else f" with `mount {shlex.quote(disk)}`"
+        raise ConfigurationError(
+            f"the cloud in {layout.root} is gone, probably because its disk is not mounted. Mount"
+            f" it{how}, and the service starts. For a new, empty cloud, run `penncloud setup`"
+        )
+    if advice := mount_advice(layout.root):
+        print(f"penncloud: warning: {layout.root} has no cloud; {advice}", file=sys.stderr)
+
+
+def _end_interrupted_restore(layout: Layout) -> None:
+    """Once somebody starts the cloud, a restore must no longer replace its data without `--replace`."""
+    if layout.restoring.exists():
+        with suppress(DirectoryLocked):
+            DirectoryLock(str(layout.restoring)).release()
+            shutil.rmtree(layout.restoring)

@@ -1,0 +1,1 @@
+"""Listening ports, and the limits and timeouts of the connections that clients make to them."""

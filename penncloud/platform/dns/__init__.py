@@ -1,0 +1,1 @@
+"""Lookups in DNS, and the records of a zone."""

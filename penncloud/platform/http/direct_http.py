@@ -1,0 +1,54 @@
+"""How a load balancer hands a request to the frontend in its own process.
+
+The connection stays the balancer's, with its limits and timeouts, and its next request can go elsewhere.
+The frontend's request reads and writes on that connection. Through a second connection, the home page of
+`bench.everyday` takes 1.6 times the processor time.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Protocol
+
+import msgspec
+
+from penncloud.platform.http.http_head import Fields, Head
+from penncloud.platform.http.http_server import ClientChannel, ClientRequest
+
+
+class Client(msgspec.Struct, frozen=True):
+    """Client of a balancer: a browser, or another proxy."""
+
+    address: str
+    is_secure: bool
+
+
+class Forwarding(Protocol):
+    """The balancer's side of a request that it has handed over. The frontend reports the progress."""
+
+    client: Client
+
+    def hosts(self) -> list[str]:
+        """Return the names that the client can use besides those of the frontend."""
+
+    def response_pending(self) -> None:
+        """The request is complete, and its response has not begun."""
+
+    def response_begins(self, fields: Fields) -> None:
+        """Add the balancer's headers."""
+
+    def response_ended(self, *, is_whole: bool) -> None: ...
+
+    def client_gone(self) -> None: ...
+
+    def frontend_gone(self) -> None:
+        """The frontend stops, and has not begun the response."""
+
+
+class DirectFrontend(ABC):
+    """A frontend in `LocalServers`."""
+
+    @abstractmethod
+    def create_request(
+        self, channel: ClientChannel, head: Head, forwarding: Forwarding | None = None
+    ) -> ClientRequest: ...

@@ -1,0 +1,33 @@
+"""Texts in msgspec: subclasses of `str`, and patterns whose violations are reported in words.
+
+The error of msgspec quotes only the regular expression, so the words are a comment in it.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_VIOLATION: Final = re.compile(r"^Expected `str` matching regex '\(\?#([^)]*)\).*'")
+
+
+def plain_text(value: object) -> str:
+    """The `enc_hook` for cells, calls and the output of commands. A message becomes its English text."""
+    if not isinstance(value, str):
+        raise TypeError(f"cannot encode {type(value).__name__}")
+    return str(value)
+
+
+def explained(pattern: str, words: str) -> str:
+    """Return `pattern` with what it expects, in `words` without parentheses and quotes."""
+    return f"(?#{words}){pattern}"
+
+
+def in_words(error: Exception) -> str:
+    """Return the text of an error of msgspec, with the words of a pattern in its place."""
+    return _VIOLATION.sub(r"Expected \1", str(error))
+
+
+def portable(pattern: str) -> str:
+    """Return a pattern in the syntax of JSON Schema, which has neither comments nor `\\Z`."""
+    return re.sub(r"^\(\?#[^)]*\)", "", pattern).replace(r"\Z", "$")
