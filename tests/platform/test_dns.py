@@ -205,9 +205,9 @@ class ConcurrencyTests(NameServerCase):
     async def test_waiting_lookups_end_in_time(self):
         self.first.mode = self.second.mode = "silent"
         self.limit(max_active=2)
-        lookups = DeferredList([self.look_up(f"{n}.org") for n in range(300)], consumeErrors=True)
+        results = DeferredList([self.look_up(f"{n}.org") for n in range(300)], consumeErrors=True)
         self.network.advance(resolver.LOOKUP_TIMEOUT_S)
-        self.assertEqual({failure.type for _, failure in await lookups}, {LookupFailed})
+        self.assertEqual({failure.type for _, failure in await results}, {LookupFailed})
 
 
 class ConfigurationTests(NameServerCase):

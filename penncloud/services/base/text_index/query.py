@@ -1,4 +1,4 @@
-"""Parses the text of the search field, such as `"cold room" -test from:@grace`, and finds its words in results.
+"""Parses the text of the search field, such as `"cold room" -test from:@grace`, and finds it in results.
 
 Results appear while the user types. So the last word also matches longer words unless a space follows, and a
 missing quotation mark is no error.
