@@ -1,25 +1,29 @@
 """Base class of the incremental decoders for requests and replies.
 
-The parser is a generator that runs as long as the connection. It yields when it needs more bytes than
-have arrived, and continues when they are there. So nothing is parsed twice, however the stream is split.
+A message consists of lines. A line has fields, and may end with a value, which can contain any bytes. This
+module finds the lines, however the stream is split. Subclasses say where a value begins, and build messages.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from typing import Any, Final, Generic, TypeVar
+import re
+from collections.abc import Callable, Mapping
+from typing import Final, Generic, TypeVar
 
-from penncloud.store.wire.limits import MAX_HEADER_BYTES
+from attrs import define, field
+
+from penncloud.store.wire.fields import InvalidField, parse_number
+from penncloud.store.wire.limits import MAX_HEADER_BYTES, MAX_VALUE_BYTES
 from penncloud.store.wire.messages import Malformed
 
 _T = TypeVar("_T")
 
-# Smaller pieces of a value go to the buffer, because each piece needs additional memory.
+TOO_LARGE: Final = f"a value can have at most {MAX_VALUE_BYTES} bytes"
+WRONG_SIZE: Final = "a value does not end where its size says"
+# Smaller pieces of a value are joined at once, because each piece needs additional memory.
 _MIN_PIECE_BYTES: Final = 4096
-# Data is added to the buffer in steps, because it may contain the beginning of a large value.
-_STEP_BYTES: Final = 32 * 1024
-
-Parser = Generator[None, None, _T]
+# Any bytes but CRLF, up to the next `;`.
+_FIELD: Final = rb"[^;\r]*(?:;|(?:\r(?!\n)[^;\r]*)+;)"
 
 
 class FramingError(Exception):
@@ -31,20 +35,63 @@ class FramingError(Exception):
         self.text = text
 
 
+class SkipValue(Exception):
+    """A value is too large. Its `size` bytes are discarded, and the next line is read."""
+
+    def __init__(self, size: int) -> None:
+        super().__init__(size)
+        self.size = size
+
+
+def parse_size(text: bytes) -> int:
+    """Parse the size of a value. If it is invalid, the start of the next message is unknown."""
+    try:
+        return parse_number(text)
+    except InvalidField as error:
+        raise FramingError("SIZE", "a size must be a decimal number") from error
+
+
+def before_value(counts: Mapping[bytes, int]) -> re.Pattern[bytes]:
+    """Return the pattern of a line up to its value. `counts` has the number of fields after each command."""
+    heads = [re.escape(command) + b";" + _FIELD * count for command, count in counts.items()]
+    return re.compile(b"|".join(heads))
+
+
+@define
+class _PartialLine:
+    """A line whose value is still arriving. The pieces are joined at the end, to copy them only once."""
+
+    fields: list[bytes]
+    missing_bytes: int
+    is_skipped: bool = False
+    pieces: list[bytearray | memoryview] = field(factory=list)
+
+    def add(self, piece: memoryview) -> None:
+        self.missing_bytes -= len(piece)
+        if self.is_skipped:
+            return
+        if len(piece) >= _MIN_PIECE_BYTES:
+            self.pieces.append(piece)
+        elif self.pieces and isinstance(self.pieces[-1], bytearray):
+            self.pieces[-1].extend(piece)
+        else:
+            self.pieces.append(bytearray(piece))
+
+
 class Decoder(Generic[_T]):
-    """Decodes a stream of messages. Subclasses parse one message at a time."""
+    """Decodes a stream of messages. Subclasses set the two attributes, and change them within a message."""
+
+    # Matches the next line up to its value, if it has one.
+    _before_value: re.Pattern[bytes]
+    # Gets the fields and the value of that line, and returns the message if this is its last line.
+    # Raises ValueError, FramingError.
+    _parse_line: Callable[[list[bytes], bytes | None], _T | Malformed | None]
 
     def __init__(self) -> None:
-        self._buffer = bytearray()
-        self._start = 0  # of the data in the buffer that has not been parsed
-        self._needed_bytes = 1  # in the buffer, before the parser can continue
-        # The received part of an incomplete value. It bypasses the buffer, so that it is copied only once.
-        self._value_pieces: list[bytearray | memoryview] = []
+        self._unread = b""
+        self._partial: _PartialLine | None = None
         self._output: list[_T | Malformed] = []
         self._has_failed = False
-        self._is_between_messages = False
-        self._parser: Parser[Any] = self._parse()
-        next(self._parser)
 
     def feed(self, data: bytes) -> list[_T | Malformed]:
         """Return the messages that are complete with `data`.
@@ -53,130 +100,83 @@ class Decoder(Generic[_T]):
         """
         if self._has_failed:
             return []
-        start = self._parse_fast(data, self._output) if self._is_between_messages else 0
-        if start < len(data):
-            self._parse_rest(memoryview(data)[start:])
+        data = self._unread + data
+        try:
+            self._unread = data[self._read_lines(data) :]
+        except FramingError as error:
+            self._has_failed = True
+            self._unread, self._partial = b"", None
+            self._output.append(Malformed(error.code, error.text, fatal=True))
         output, self._output = self._output, []
         return output
 
     @property
     def buffered_bytes(self) -> int:
-        """The size of the incomplete message in the buffer."""
-        return len(self._buffer) - self._start + sum(map(len, self._value_pieces))
+        """The size of what is kept of an incomplete line."""
+        return len(self._unread) + sum(map(len, self._partial.pieces if self._partial else ()))
 
-    def _parse_fast(self, data: bytes, output: list[_T | Malformed]) -> int:
-        """Decode simple messages at the beginning of `data`, and return their end."""
+    def _value_size(self, fields: list[bytes]) -> int:
+        """Return the size of the value after these fields. Raises FramingError, SkipValue."""
         raise NotImplementedError
 
-    def _parse_message(self) -> Parser[_T | Malformed]:
-        """Parse a message. Raises FramingError."""
+    def _refuse_line(self, reason: str) -> _T | Malformed | None:
+        """Take the place of `_parse_line` for an invalid line. Raises FramingError."""
         raise NotImplementedError
 
-    def _parse_rest(self, data: memoryview) -> None:
-        while data and not self._has_failed:
-            size = min(len(data), self._needed_bytes)
-            if self._value_pieces and size >= _MIN_PIECE_BYTES and not self._buffer:
-                self._value_pieces.append(data[:size])
-                self._needed_bytes -= size
-            else:
-                size = _STEP_BYTES
-                self._resume(data[:size])
-            data = data[size:]
+    def _read_lines(self, data: bytes) -> int:
+        """Decode as much of `data` as possible, and return where the rest begins."""
+        size = len(data)
+        start = 0 if self._partial is None else self._continue_line(self._partial, data, 0)
+        while start < size and self._partial is None:
+            has_value = self._before_value.match(data, start)
+            end = has_value.end() - 1 if has_value else data.find(b"\r\n", start)
+            if end < 0:
+                _check_length(data[start:-1])  # The last byte may be the first one of CRLF.
+                break
+            if end - start > MAX_HEADER_BYTES:
+                _check_length(data[start:end])
+            fields, value = data[start:end].split(b";"), None
+            if has_value:
+                start = end + 1
+                try:
+                    end = start + self._value_size(fields)
+                except SkipValue as skip:
+                    partial = _PartialLine(fields, skip.size, is_skipped=True)
+                    start = self._continue_line(partial, data, start)
+                    continue
+                if data[end : end + 2] != b"\r\n":
+                    return self._continue_line(_PartialLine(fields, end - start), data, start)
+                value = data[start:end]
+            self._end_line(fields, value)
+            start = end + 2
+        return start
 
-    def _resume(self, data: memoryview) -> None:
-        self._buffer += data
-        if len(self._buffer) - self._start < self._needed_bytes:
-            return
+    def _continue_line(self, line: _PartialLine, data: bytes, start: int) -> int:
+        """Read more of a value from `start` on, and return where the rest of `data` begins."""
+        end = min(start + line.missing_bytes, len(data))
+        line.add(memoryview(data)[start:end])
+        if end + 2 > len(data):
+            self._partial = line
+            return end
+        if data[end : end + 2] != b"\r\n":
+            raise FramingError("FRAMING", WRONG_SIZE)
+        self._partial = None
+        if not line.is_skipped:
+            self._end_line(line.fields, b"".join(line.pieces))
+        elif (message := self._refuse_line(TOO_LARGE)) is not None:
+            self._output.append(message)
+        return end + 2
+
+    def _end_line(self, fields: list[bytes], value: bytes | None) -> None:
         try:
-            self._parser.send(None)
-        except FramingError as error:
-            self._has_failed = True
-            self._buffer.clear()
-            self._output.append(Malformed(error.code, error.text, fatal=True))
-        else:
-            del self._buffer[: self._start]
-        self._start = 0
-
-    def _parse(self) -> Parser[None]:
-        while True:
-            if len(self._buffer) == self._start:
-                self._is_between_messages = True
-                yield
-                self._is_between_messages = False
-            message = yield from self._parse_message()
+            message = self._parse_line(fields, value)
+        except ValueError as error:
+            message = self._refuse_line(str(error))
+        if message is not None:
             self._output.append(message)
 
-    # -- for subclasses --------------------------------------------------------------------------
 
-    def _wait_for(self, size: int) -> Parser[None]:
-        """Wait until `size` bytes are in the buffer."""
-        while len(self._buffer) - self._start < size:
-            self._needed_bytes = size
-            yield
-        self._needed_bytes = 1
-
-    def _read_fields(self, count: int) -> Parser[tuple[list[bytes], bool]]:
-        """Read the next `count` fields of a line, or fewer if it ends before. 0 reads the whole line.
-
-        Return them, and whether the end of the line has been read.
-        """
-        scanned = 0
-        while True:
-            buffer, start = self._buffer, self._start
-            end = buffer.find(b"\r\n", start + max(scanned - 1, 0), start + MAX_HEADER_BYTES + 2)
-            limit = end if end >= 0 else len(buffer)
-            if count:
-                head = bytes(buffer[start : min(limit, start + MAX_HEADER_BYTES)])
-                parts = head.split(b";", count)
-                if len(parts) > count:
-                    self._start = start + len(head) - len(parts[count])
-                    return parts[:count], False
-            if end >= 0:
-                line = bytes(buffer[start:end])
-                self._start = end + 2
-                return line.split(b";"), True
-            # The byte after the longest line may be the first one of CRLF.
-            if len(buffer) - start > MAX_HEADER_BYTES + 1:
-                raise FramingError("LINE", f"a line is longer than {MAX_HEADER_BYTES} bytes")
-            scanned = len(buffer) - start
-            yield from self._wait_for(scanned + 1)
-
-    def _read_line(self, ended: bool) -> Parser[list[bytes]]:
-        """Read the remaining fields of a line, unless its end has been read."""
-        if ended:
-            return []
-        fields, _ = yield from self._read_fields(0)
-        return fields
-
-    def _read_bytes(self, size: int) -> Parser[bytes]:
-        """Read a value. A large one is returned when the separator after it arrives."""
-        missing_bytes = self._start + size - len(self._buffer)
-        if missing_bytes > 0:
-            self._value_pieces.append(self._buffer[self._start :])
-            self._start = len(self._buffer)
-            self._needed_bytes = missing_bytes
-            yield
-            size = self._needed_bytes  # the rest, which is in the buffer
-            self._needed_bytes = 1
-        with memoryview(self._buffer) as buffer:
-            value = b"".join((*self._value_pieces, buffer[self._start : self._start + size]))
-        self._value_pieces.clear()
-        self._start += size
-        return value
-
-    def _skip_bytes(self, size: int) -> Parser[None]:
-        """Discard `size` bytes without buffering them."""
-        while size > 0:
-            available = min(size, len(self._buffer) - self._start)
-            self._start += available
-            size -= available
-            if size:
-                del self._buffer[: self._start]
-                self._start = 0
-                self._needed_bytes = 1
-                yield
-
-    def _expect(self, separator: bytes) -> Parser[None]:
-        found = yield from self._read_bytes(len(separator))
-        if found != separator:
-            raise FramingError("FRAMING", "a value does not end where its size says")
+def _check_length(line: bytes) -> None:
+    """Raise FramingError if the command of a line, or what follows it, is too long."""
+    if max(map(len, line.split(b";", 1))) > MAX_HEADER_BYTES:
+        raise FramingError("LINE", f"a line is longer than {MAX_HEADER_BYTES} bytes")

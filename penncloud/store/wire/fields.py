@@ -12,8 +12,7 @@ _SAFE: Final = bytes(range(0x20, 0x7F)).translate(None, b"%;")
 _QUOTED: Final = [chr(byte) if byte in _SAFE else f"%{byte:02X}" for byte in range(256)]
 _PERCENT: Final = ord("%")
 _INVALID_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
-_NUMBER: Final = re.compile(rb"[0-9]{1,19}\Z")
-_SIGNED_NUMBER: Final = re.compile(rb"-?[0-9]{1,19}\Z")
+_MAX_DIGITS: Final = 19
 
 
 class InvalidField(ValueError):
@@ -49,16 +48,14 @@ def unescape(text: bytes) -> bytes:
 
 def parse_number(text: bytes) -> int:
     """Parse a decimal number up to MAX_COUNTER. Raises InvalidField."""
-    if not _NUMBER.match(text) or (value := int(text)) > MAX_COUNTER:
+    if not text.isdigit() or len(text) > _MAX_DIGITS or (value := int(text)) > MAX_COUNTER:
         raise InvalidField("expected a decimal number")
     return value
 
 
 def parse_signed_number(text: bytes) -> int:
     """Parse a decimal number from -MAX_COUNTER to MAX_COUNTER. Raises InvalidField."""
-    if not _SIGNED_NUMBER.match(text) or abs(value := int(text)) > MAX_COUNTER:
-        raise InvalidField("expected a decimal number")
-    return value
+    return -parse_number(text[1:]) if text[:1] == b"-" else parse_number(text)
 
 
 def parse_name(text: bytes, limit: int, kind: str, can_be_empty: bool = False) -> bytes:

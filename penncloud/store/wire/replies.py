@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
 
-from penncloud.store.wire.decoder import Decoder, FramingError, Parser
-from penncloud.store.wire.fast_path import parse_simple_cells, parse_simple_replies
-from penncloud.store.wire.fields import parse_number, parse_signed_number, quote, unquote
+from penncloud.store.wire.decoder import TOO_LARGE, Decoder, FramingError, before_value, parse_size
+from penncloud.store.wire.fields import parse_number, parse_signed_number, quote, unescape, unquote
 from penncloud.store.wire.limits import (
+    MAX_COUNTER,
     MAX_GET_CELLS,
     MAX_SCAN_CELLS,
     MAX_TEXT_BYTES,
@@ -21,7 +22,6 @@ from penncloud.store.wire.messages import (
     Cells,
     Changed,
     Error,
-    Malformed,
     Mismatch,
     Missing,
     Moved,
@@ -98,101 +98,109 @@ _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 
 # -- decoding ------------------------------------------------------------------------------------
 
-# Replies without values: number of fields, and constructor.
-_SIMPLE: dict[bytes, tuple[int, Callable[[list[bytes]], Reply]]] = {
-    b"-MISSING": (0, lambda f: Missing()),  # noqa: ARG005
-    b"-RANGE": (2, lambda f: OutOfRange(unquote(f[0]), parse_signed_number(f[1]))),
-    b"-MOVED": (2, lambda f: Moved(f[0].decode("ascii"), parse_number(f[1]))),
-    b"-BUSY": (1, lambda f: Busy(parse_number(f[0]))),
-    b"-UNKNOWN": (0, lambda f: Unknown()),  # noqa: ARG005
-    b"+AT": (3, lambda f: At(parse_number(f[0]), parse_number(f[1]), f[2].decode("ascii"))),
-    b"!CHANGED": (2, lambda f: Changed(unquote(f[0]), parse_number(f[1]))),
-}
+_REPLY_BEFORE_VALUE = before_value({b"+VAL": 2, b"-MISMATCH": 2})
+# Two printable names and three numbers. A page has many cells, so the pattern checks their fields at once.
+_CELL_BEFORE_VALUE = re.compile(rb"[ -:<-~]*;" * 2 + rb"[0-9]{1,19};" * 3)
+
+
+def _reply_without_value(line: list[bytes]) -> Reply:
+    match line:
+        case b"+OK", version:
+            return Ok(parse_number(version))
+        case b"+OK", version, *rest:
+            is_local = rest[0] == b"local"
+            sums = tuple(map(parse_signed_number, rest[is_local:]))
+            return Ok(parse_number(version), is_local, sums)
+        case b"-ERR", code, *text:
+            return Error(code.decode("ascii"), b";".join(text).decode("ascii"))
+        case [b"-MISSING"]:
+            return Missing()
+        case b"!CHANGED", row, version:
+            return Changed(unquote(row), parse_number(version))
+        case b"-RANGE", col, number:
+            return OutOfRange(unquote(col), parse_signed_number(number))
+        case b"-MOVED", address, epoch:
+            return Moved(address.decode("ascii"), parse_number(epoch))
+        case b"-BUSY", retry_ms:
+            return Busy(parse_number(retry_ms))
+        case [b"-UNKNOWN"]:
+            return Unknown()
+        case b"+AT", tablet, epoch, address:
+            return At(parse_number(tablet), parse_number(epoch), address.decode("ascii"))
+    raise ValueError(f"unknown reply {line[0][:40]!r}")
 
 
 class ReplyDecoder(Decoder[Reply]):
     """Decodes replies. Every error is fatal, because the server is faulty."""
 
-    def _parse_fast(self, data: bytes, output: list[Reply | Malformed]) -> int:
-        return parse_simple_replies(data, output)
+    def __init__(self) -> None:
+        super().__init__()
+        self._before_value, self._parse_line = _REPLY_BEFORE_VALUE, self._parse_reply
+        # Of a reply with a list: the items so far, the number of the others, and its constructor.
+        self._items: list[Any] = []
+        self._missing_items = 0
+        self._construct: Callable[[tuple[Any, ...]], Reply]
+        # The cells of a page usually have the same row.
+        self._encoded_row = self._row = b""
 
-    def _parse_message(self) -> Parser[Reply]:
-        try:
-            return (yield from self._parse_reply())
-        except ValueError as error:
-            raise FramingError("FORMAT", str(error)) from error
-
-    def _parse_reply(self) -> Parser[Reply]:
-        (kind,), ended = yield from self._read_fields(1)
-        if not ended:
-            if kind == b"+VAL":
-                version, size = yield from self._read_fields_before_value(2)
-                return Value(parse_number(version), (yield from self._read_value(size)))
-            if kind == b"-MISMATCH":
-                return (yield from self._parse_mismatch())
-            if kind == b"-ERR":
-                (code,), ended = yield from self._read_fields(1)
-                text = yield from self._read_line(ended)
-                return Error(code.decode("ascii"), b";".join(text).decode("ascii"))
-            if kind == b"+CELLS":
-                return (yield from self._parse_cells())
-            if kind == b"+MAP":
-                return (yield from self._parse_tablets())
-        fields = yield from self._read_line(ended)
-        if kind == b"+OK" and fields:
-            is_local = fields[1:2] == [b"local"]
-            sums = tuple(map(parse_signed_number, fields[1 + is_local :]))
-            return Ok(parse_number(fields[0]), is_local, sums)
-        if kind not in _SIMPLE or _SIMPLE[kind][0] != len(fields):
-            raise FramingError("FORMAT", f"unknown reply {kind[:40]!r}")
-        return _SIMPLE[kind][1](fields)
-
-    def _parse_mismatch(self) -> Parser[Mismatch]:
-        version, size = yield from self._read_fields_before_value(2)
-        if size == b"-1":
-            yield from self._expect(b"\r\n")
-            return Mismatch(0, None)
-        return Mismatch(parse_number(version), (yield from self._read_value(size)))
-
-    def _parse_cells(self) -> Parser[Cells]:
-        (count_text, more), _ = yield from self._read_fields(0)
-        count = parse_number(count_text)
-        if count > MAX_SCAN_CELLS + MAX_GET_CELLS:
-            raise FramingError("LIMIT", f"a reply cannot have {count} cells")
-        cells: list[CellLine] = []
-        while True:
-            # The buffer holds at most a step of the data, so the copy is small.
-            rest = bytes(self._buffer[self._start :])
-            self._start += parse_simple_cells(rest, 0, count - len(cells), cells)
-            if len(cells) == count:
-                return Cells(tuple(cells), more == b"1")
-            row, col, version, size, shown = yield from self._read_fields_before_value(5)
-            value = yield from self._read_value(shown)
-            names = unquote(row), unquote(col)
-            cells.append(CellLine(*names, parse_number(version), parse_number(size), value))
-
-    def _parse_tablets(self) -> Parser[Tablets]:
-        (version, count_text), _ = yield from self._read_fields(0)
-        count = parse_number(count_text)
-        if count > _MAX_TABLETS:
-            raise FramingError("LIMIT", f"the map has more than {_MAX_TABLETS} tablets")
-        tablets = []
-        for _ in range(count):
-            (*numbers, address), _ = yield from self._read_fields(0)
-            tablet, lo, hi, epoch = map(parse_number, numbers)
-            tablets.append(TabletLine(tablet, lo, hi, epoch, address.decode("ascii")))
-        return Tablets(parse_number(version), tuple(tablets))
-
-    def _read_fields_before_value(self, count: int) -> Parser[list[bytes]]:
-        fields, ended = yield from self._read_fields(count)
-        if ended:
-            raise FramingError("FORMAT", "incomplete reply")
-        return fields
-
-    def _read_value(self, size_text: bytes) -> Parser[bytes]:
-        size = parse_number(size_text)
+    def _value_size(self, fields: list[bytes]) -> int:
+        if self._before_value is _CELL_BEFORE_VALUE:
+            size = int(fields[-1])
+        elif fields[0] == b"-MISMATCH" and fields[-1] == b"-1":
+            size = 0
+        else:
+            size = parse_size(fields[-1])
         if size > MAX_VALUE_BYTES:
-            raise FramingError("SIZE", f"a value has more than {MAX_VALUE_BYTES} bytes")
-        value = yield from self._read_bytes(size)
-        yield from self._expect(b"\r\n")
-        return value
+            raise FramingError("SIZE", TOO_LARGE)
+        return size
+
+    def _refuse_line(self, reason: str) -> NoReturn:
+        raise FramingError("FORMAT", reason)
+
+    def _parse_reply(self, line: list[bytes], value: bytes | None) -> Reply | None:
+        match line:
+            case b"+VAL", version, _ if value is not None:
+                return Value(parse_number(version), value)
+            case b"-MISMATCH", version, size if value is not None:
+                if size == b"-1":
+                    return Mismatch(0, None)
+                return Mismatch(parse_number(version), value)
+            case b"+CELLS", count, more:
+                self._before_value, self._parse_line = _CELL_BEFORE_VALUE, self._parse_cell
+                self._construct = lambda cells: Cells(cells, more == b"1")
+                return self._begin_list(parse_number(count), MAX_SCAN_CELLS + MAX_GET_CELLS)
+            case b"+MAP", version, count:
+                self._parse_line = self._parse_tablet
+                self._construct = lambda tablets: Tablets(parse_number(version), tablets)
+                return self._begin_list(parse_number(count), _MAX_TABLETS)
+        return _reply_without_value(line)
+
+    def _begin_list(self, count: int, limit: int) -> Reply | None:
+        if count > limit:
+            raise FramingError("LIMIT", f"a reply cannot have {count} lines")
+        self._missing_items = count
+        return None if count else self._end_list()
+
+    def _parse_cell(self, line: list[bytes], value: bytes | None) -> Reply | None:
+        if value is None:
+            raise ValueError("invalid cell")
+        row, col, version, size, _ = line
+        if row != self._encoded_row:
+            self._encoded_row, self._row = row, unescape(row)
+        cell = CellLine(self._row, unescape(col), int(version), int(size), value)
+        if cell.version > MAX_COUNTER or cell.size > MAX_COUNTER:
+            raise ValueError("a number is too large")
+        self._items.append(cell)
+        self._missing_items -= 1
+        return None if self._missing_items else self._end_list()
+
+    def _parse_tablet(self, line: list[bytes], _value: bytes | None) -> Reply | None:
+        tablet, lo, hi, epoch = map(parse_number, line[:-1])
+        self._items.append(TabletLine(tablet, lo, hi, epoch, line[-1].decode("ascii")))
+        self._missing_items -= 1
+        return None if self._missing_items else self._end_list()
+
+    def _end_list(self) -> Reply:
+        self._before_value, self._parse_line = _REPLY_BEFORE_VALUE, self._parse_reply
+        items, self._items = self._items, []
+        return self._construct(tuple(items))

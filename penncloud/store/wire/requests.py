@@ -5,8 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from penncloud.store.wire.decoder import Decoder, FramingError, Parser
-from penncloud.store.wire.fast_path import parse_simple_requests
+from attrs import define, field
+
+from penncloud.store.wire.decoder import (
+    TOO_LARGE,
+    WRONG_SIZE,
+    Decoder,
+    FramingError,
+    SkipValue,
+    before_value,
+    parse_size,
+)
 from penncloud.store.wire.fields import (
     InvalidField,
     parse_bound,
@@ -22,10 +31,14 @@ from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
     MAX_COUNTER,
     MAX_DISCARD_BYTES,
+    MAX_GET_CELLS,
+    MAX_GET_RANGES,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
     MAX_ROW_BYTES,
+    MAX_SCAN_CELLS,
+    MAX_STAMP_ROWS,
     MAX_TRACE_BYTES,
     MAX_VALUE_BYTES,
 )
@@ -45,6 +58,7 @@ from penncloud.store.wire.messages import (
     Mutate,
     Put,
     PutCell,
+    Range,
     Request,
     RequestId,
     Scan,
@@ -57,7 +71,6 @@ from penncloud.store.wire.messages import (
     Where,
     appends_are_numbered,
 )
-from penncloud.store.wire.read_requests import parse_get_many, parse_scan, parse_stamps
 
 # -- encoding ------------------------------------------------------------------------------------
 
@@ -150,12 +163,36 @@ _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 # -- decoding ------------------------------------------------------------------------------------
 
 
-def _size(text: bytes) -> int:
-    """Parse the size of a value. If it is invalid, the start of the next message is unknown."""
-    try:
-        return parse_number(text)
-    except InvalidField as error:
-        raise FramingError("SIZE", "a size must be a decimal number") from error
+def _get_many(fields: list[bytes], text: bytes) -> GetMany:
+    count = parse_number(fields[2])
+    if count > MAX_GET_RANGES:
+        raise InvalidField(f"GETM takes up to {MAX_GET_RANGES} ranges")
+    end = 3 * count
+    names = text.split(b";", end + MAX_GET_CELLS)
+    if not end <= len(names) <= end + MAX_GET_CELLS:
+        raise InvalidField(f"GETM takes 3 fields for each range, and up to {MAX_GET_CELLS} columns")
+    ranges = [
+        Range(parse_bound(names[at]), parse_bound(names[at + 1]), parse_limit(names[at + 2]))
+        for at in range(0, end, 3)
+    ]
+    if sum([each.limit for each in ranges]) > MAX_SCAN_CELLS:
+        raise InvalidField(f"the limits of the ranges can add up to {MAX_SCAN_CELLS}")
+    max_value = parse_number(fields[1]) if fields[1] else None
+    return GetMany(
+        parse_row(fields[0]), tuple(map(parse_col, names[end:])), max_value, tuple(ranges)
+    )
+
+
+def _scan(fields: list[bytes], reverse: bool) -> Scan:
+    max_value = parse_number(fields[4]) if len(fields) == 5 else None
+    bounds = parse_bound(fields[1]), parse_bound(fields[2])
+    return Scan(parse_row(fields[0]), *bounds, parse_limit(fields[3]), reverse, max_value)
+
+
+def _stamps(fields: list[bytes]) -> Stamps:
+    if not 0 < len(fields) <= MAX_STAMP_ROWS:
+        raise InvalidField(f"STAMPS takes 1 to {MAX_STAMP_ROWS} rows")
+    return Stamps(tuple(map(parse_row, fields)))
 
 
 def _scan_tablet(fields: list[bytes]) -> ScanTablet:
@@ -173,8 +210,8 @@ _SIMPLE: dict[bytes, tuple[tuple[int, ...], Callable[[list[bytes]], Request]]] =
         lambda f: RequestId(parse_name(f[0], MAX_CLIENT_BYTES, "client"), parse_number(f[1])),
     ),
     b"TRAC": ((1,), lambda f: TraceId(parse_name(f[0], MAX_TRACE_BYTES, "trace id"))),
-    b"SCAN": ((4, 5), lambda f: parse_scan(f, False)),
-    b"SCANR": ((4, 5), lambda f: parse_scan(f, True)),
+    b"SCAN": ((4, 5), lambda f: _scan(f, False)),
+    b"SCANR": ((4, 5), lambda f: _scan(f, True)),
     b"SCANT": ((5,), _scan_tablet),
     b"WATCH": ((1,), lambda f: Watch(parse_row(f[0]))),
     b"UNWATCH": ((1,), lambda f: Unwatch(parse_row(f[0]))),
@@ -186,120 +223,140 @@ _SIMPLE: dict[bytes, tuple[tuple[int, ...], Callable[[list[bytes]], Request]]] =
 _WITH_VALUES: dict[bytes, int] = {b"GETM": 4, b"PUTV": 3, b"CPUT": 4, b"CPUV": 4}
 # The same for the operations of MUTA.
 _SUB_WITH_VALUES: dict[bytes, int] = {b"PUT": 2, b"APP": 2, b"APN": 3, b"IFE": 2}
+_COMMAND_BEFORE_VALUE = before_value(_WITH_VALUES)
+_OPERATION_BEFORE_VALUE = before_value(_SUB_WITH_VALUES)
+
+
+def _request_with_value(command: bytes, fields: list[bytes], value: bytes) -> Request:
+    if command == b"GETM":
+        return _get_many(fields, value)
+    if command == b"PUTV":
+        return Put(parse_row(fields[0]), parse_col(fields[1]), value)
+    if command == b"CPUV":
+        version = parse_number(fields[2])
+        return CompareVersionAndPut(parse_row(fields[0]), parse_col(fields[1]), version, value)
+    # The two values of CPUT were read as one.
+    end = parse_size(fields[2])
+    if value[end : end + 1] != b";":
+        raise FramingError("FRAMING", WRONG_SIZE)
+    return CompareAndPut(parse_row(fields[0]), parse_col(fields[1]), value[:end], value[end + 1 :])
+
+
+def _operation_with_value(fields: list[bytes], value: bytes) -> SubOperation:
+    kind = fields[0]
+    if kind == b"PUT":
+        return PutCell(parse_col(fields[1]), value)
+    if kind == b"IFE":
+        return IfValue(parse_col(fields[1]), value)
+    prefix = parse_name(fields[1], MAX_PREFIX_BYTES, "prefix", can_be_empty=True)
+    return AppendCell(prefix, value, parse_col(fields[2]) if kind == b"APN" else None)
+
+
+def _operation(fields: list[bytes]) -> SubOperation:
+    match fields:
+        case b"DEL", col:
+            return DeleteCell(parse_col(col))
+        case b"IFV", col, version:
+            return IfVersion(parse_col(col), parse_number(version))
+        case b"ADD", col, amount:
+            return AddToCell(parse_col(col), parse_signed_number(amount))
+        case b"ADD", col, amount, maximum:
+            numbers = parse_signed_number(amount), parse_signed_number(maximum)
+            return AddToCell(parse_col(col), *numbers)
+        case kind, _, *_ if kind in _SUB_WITH_VALUES:
+            raise FramingError("FORMAT", f"{kind.decode()} needs more fields")
+    raise FramingError("COMMAND", "unknown sub-operation of MUTA")
+
+
+@define
+class _PartialMutation:
+    """A MUTA whose operations are still arriving."""
+
+    encoded_row: bytes
+    missing_lines: int
+    operations: list[SubOperation] = field(factory=list)
+    value_bytes: int = 0
+    first_error: str = ""
+
+    def finish(self) -> Mutate | Malformed:
+        if self.first_error:
+            return Malformed("FORMAT", self.first_error)
+        if not appends_are_numbered(self.operations):
+            raise InvalidField("APN needs an ADD to its counter before it")
+        return Mutate(parse_row(self.encoded_row), tuple(self.operations))
 
 
 class RequestDecoder(Decoder[Request]):
     """Decodes requests. Invalid ones are returned as `Malformed`."""
 
-    def _parse_fast(self, data: bytes, output: list[Request | Malformed]) -> int:
-        return parse_simple_requests(data, output)
+    def __init__(self) -> None:
+        super().__init__()
+        self._expect_command()
 
-    def _parse_message(self) -> Parser[Request | Malformed]:
-        (command,), ended = yield from self._read_fields(1)
-        try:
-            if command in _WITH_VALUES and not ended:
-                return (yield from self._parse_with_values(command))
-            if command == b"MUTA" and not ended:
-                return (yield from self._parse_mutate())
-            return (yield from self._parse_simple(command, ended))
-        except InvalidField as error:
-            return Malformed("FORMAT", str(error))
+    def _expect_command(self) -> None:
+        self._mutation: _PartialMutation | None = None
+        self._before_value, self._parse_line = _COMMAND_BEFORE_VALUE, self._parse_command
 
-    def _parse_simple(self, command: bytes, ended: bool) -> Parser[Request | Malformed]:
-        fields = yield from self._read_line(ended)
+    def _value_size(self, fields: list[bytes]) -> int:
+        size = parse_size(fields[-1])
+        expected_size, separator = (parse_size(fields[-2]), 1) if fields[0] == b"CPUT" else (0, 0)
+        if size > MAX_VALUE_BYTES or expected_size > MAX_VALUE_BYTES:
+            if expected_size + size > MAX_DISCARD_BYTES:
+                raise FramingError("SIZE", TOO_LARGE)
+            raise SkipValue(expected_size + separator + size)
+        return expected_size + separator + size
+
+    def _refuse_line(self, reason: str) -> Mutate | Malformed | None:
+        if self._mutation is None:
+            return Malformed("FORMAT", reason)
+        # After an invalid operation, read the others to find the next request.
+        self._mutation.first_error = self._mutation.first_error or reason
+        return self._count_operation(self._mutation)
+
+    def _parse_command(self, line: list[bytes], value: bytes | None) -> Request | Malformed | None:
+        command, fields = line[0], line[1:]
+        if value is not None:
+            return _request_with_value(command, fields, value)
+        if command in _SIMPLE:
+            counts, construct = _SIMPLE[command]
+            if len(fields) in counts:
+                return construct(fields)
+            raise InvalidField(f"{command.decode()} takes {' or '.join(map(str, counts))} fields")
+        if command == b"STAMPS":
+            return _stamps(fields)
+        if command == b"MUTA" and fields:
+            self._expect_operations(fields)
+            return None
         if command in _WITH_VALUES or command == b"MUTA":
             raise InvalidField(f"{command.decode()} needs more fields")
-        if command == b"STAMPS":
-            return parse_stamps(fields)
-        if command not in _SIMPLE:
-            return Malformed("COMMAND", "unknown command")
-        counts, construct = _SIMPLE[command]
-        if len(fields) not in counts:
-            raise InvalidField(f"{command.decode()} takes {' or '.join(map(str, counts))} fields")
-        return construct(fields)
+        return Malformed("COMMAND", "unknown command")
 
-    def _parse_with_values(self, command: bytes) -> Parser[Request]:
-        fields, ended = yield from self._read_fields(_WITH_VALUES[command])
-        if ended:
-            raise InvalidField(f"{command.decode()} needs more fields")
-        if command == b"CPUT":
-            expected, value = yield from self._read_values(_size(fields[2]), _size(fields[3]))
-            return CompareAndPut(parse_row(fields[0]), parse_col(fields[1]), expected, value)
-        (value,) = yield from self._read_values(_size(fields[-1]))
-        if command == b"GETM":
-            return parse_get_many(fields, value)
-        if command == b"PUTV":
-            return Put(parse_row(fields[0]), parse_col(fields[1]), value)
-        version = parse_number(fields[2])
-        return CompareVersionAndPut(parse_row(fields[0]), parse_col(fields[1]), version, value)
-
-    def _read_values(self, *sizes: int) -> Parser[list[bytes]]:
-        """Read the values at the end of a line. Values that are too large are skipped."""
-        if max(sizes) > MAX_VALUE_BYTES:
-            if sum(sizes) > MAX_DISCARD_BYTES:
-                raise FramingError("SIZE", f"a value can have at most {MAX_VALUE_BYTES} bytes")
-            yield from self._skip_bytes(sum(sizes) + len(sizes) - 1)
-            yield from self._expect(b"\r\n")
-            raise InvalidField(f"a value can have at most {MAX_VALUE_BYTES} bytes")
-        values: list[bytes] = []
-        for size in sizes:
-            if values:
-                yield from self._expect(b";")
-            values.append((yield from self._read_bytes(size)))
-        yield from self._expect(b"\r\n")
-        return values
-
-    def _parse_mutate(self) -> Parser[Request]:
-        fields, _ = yield from self._read_fields(0)
+    def _expect_operations(self, fields: list[bytes]) -> None:
         if len(fields) != 2:
             raise FramingError("FORMAT", "MUTA takes 2 fields")
-        count = _size(fields[1])
+        count = parse_size(fields[1])
         if not 0 < count <= MAX_MUTATIONS:
             raise FramingError("LIMIT", f"MUTA takes 1 to {MAX_MUTATIONS} sub-operations")
-        # After an invalid sub-operation, read the others to find the next request.
-        first_error: InvalidField | None = None
-        operations: list[SubOperation] = []
-        total_bytes = 0
-        for _ in range(count):
-            try:
-                operation = yield from self._parse_sub_operation()
-                total_bytes += len(getattr(operation, "value", b""))
-                if total_bytes > MAX_MUTATION_BYTES:
-                    operations.clear()
-                    raise InvalidField(
-                        f"the values of a MUTA can have at most {MAX_MUTATION_BYTES} bytes"
-                    )
-                operations.append(operation)
-            except InvalidField as error:
-                first_error = first_error or error
-        if first_error is not None:
-            raise first_error
-        if not appends_are_numbered(operations):
-            raise InvalidField("APN needs an ADD to its counter before it")
-        return Mutate(parse_row(fields[0]), tuple(operations))
+        self._mutation = _PartialMutation(fields[0], count)
+        self._before_value, self._parse_line = _OPERATION_BEFORE_VALUE, self._parse_operation
 
-    def _parse_sub_operation(self) -> Parser[SubOperation]:
-        (kind,), ended = yield from self._read_fields(1)
-        if kind in _SUB_WITH_VALUES and not ended:
-            fields, ended = yield from self._read_fields(_SUB_WITH_VALUES[kind])
-            if ended:
-                raise FramingError("FORMAT", f"{kind.decode()} needs more fields")
-            (value,) = yield from self._read_values(_size(fields[-1]))
-            if kind == b"PUT":
-                return PutCell(parse_col(fields[0]), value)
-            if kind == b"IFE":
-                return IfValue(parse_col(fields[0]), value)
-            prefix = parse_name(fields[0], MAX_PREFIX_BYTES, "prefix", can_be_empty=True)
-            return AppendCell(prefix, value, parse_col(fields[1]) if kind == b"APN" else None)
-        fields = yield from self._read_line(ended)
-        match kind, fields:
-            case b"DEL", [col]:
-                return DeleteCell(parse_col(col))
-            case b"ADD", [col, amount]:
-                return AddToCell(parse_col(col), parse_signed_number(amount))
-            case b"ADD", [col, amount, maximum]:
-                numbers = parse_signed_number(amount), parse_signed_number(maximum)
-                return AddToCell(parse_col(col), *numbers)
-            case b"IFV", [col, version]:
-                return IfVersion(parse_col(col), parse_number(version))
-        raise FramingError("COMMAND", "unknown sub-operation of MUTA")
+    def _parse_operation(self, line: list[bytes], value: bytes | None) -> Mutate | Malformed | None:
+        mutation = self._mutation
+        assert mutation is not None
+        if value is None:
+            mutation.operations.append(_operation(line))
+        else:
+            mutation.operations.append(_operation_with_value(line, value))
+            mutation.value_bytes += len(value)
+        if mutation.value_bytes > MAX_MUTATION_BYTES:
+            mutation.operations.clear()
+            raise InvalidField(f"the values of a MUTA can have at most {MAX_MUTATION_BYTES} bytes")
+        return self._count_operation(mutation)
+
+    def _count_operation(self, mutation: _PartialMutation) -> Mutate | Malformed | None:
+        """Return the request after its last operation."""
+        mutation.missing_lines -= 1
+        if mutation.missing_lines:
+            return None
+        self._expect_command()
+        return mutation.finish()

@@ -1,18 +1,14 @@
-"""Tests that the fast path returns the same messages as the general parser."""
+"""Tests of messages at their limits. Each is decoded as a whole, and in small pieces."""
 
 from __future__ import annotations
 
-from unittest.mock import patch
+from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.wire import replies
-from penncloud.store.wire.fast_path import (
-    parse_simple_replies,
-    parse_simple_requests,
-)
+from penncloud.store.wire.decoder import Decoder
 from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
     MAX_COL_BYTES,
@@ -28,12 +24,14 @@ from penncloud.store.wire.messages import (
     AppendCell,
     CellLine,
     Cells,
+    Changed,
     DeleteCell,
     Get,
     GetMany,
     IfValue,
     IfVersion,
     Malformed,
+    Map,
     Missing,
     Mutate,
     Ok,
@@ -53,44 +51,40 @@ from penncloud.store.wire.requests import RequestDecoder, encode_request
 _FIELDS = st.sampled_from([b"r", b"a b", b"%41", b"%", b"\x7f", b"\x1f", b"~", b"", b"0", b"7"])
 
 
-class _GeneralRequestDecoder(RequestDecoder):
-    """A decoder without the fast path."""
+class DecoderTestCase(SynchronousTestCase):
+    decoder: type[Decoder[Any]]
 
-    def _parse_fast(self, data: bytes, output: object) -> int:
-        return 0
+    def decode(self, data: bytes) -> list[Any]:
+        """Return the messages, and check that they are the same if the data arrives in pieces."""
+        decoder, size = self.decoder(), 1 + len(data) // 500
+        pieces = [data[at : at + size] for at in range(0, len(data), size)]
+        found = [message for piece in pieces for message in decoder.feed(piece)]
+        self.assertEqual(self.decoder().feed(data), found)
+        return found
+
+    def assert_decoded(self, data: bytes, message: Request | Reply) -> None:
+        self.assertEqual(self.decode(data), [message])
+
+    def assert_not_decoded(self, data: bytes) -> None:
+        self.assertIn([type(each) for each in self.decode(data)], ([], [Malformed]), data[:50])
 
 
-def decode_generally(data: bytes) -> list[Request | Malformed]:
-    return _GeneralRequestDecoder().feed(data)
+class RequestTests(DecoderTestCase):
+    decoder = RequestDecoder
 
-
-def decode_fast(data: bytes) -> tuple[list[Request | Malformed], int]:
-    output: list[Request | Malformed] = []
-    taken = parse_simple_requests(data, output)
-    return output, taken
-
-
-class FastRequestTests(SynchronousTestCase):
-    def assert_fast(self, data: bytes, request: Request) -> None:
-        self.assertEqual(decode_fast(data), ([request], len(data)))
-        self.assertEqual(decode_generally(data), [request])
-
-    def assert_not_fast(self, data: bytes) -> None:
-        self.assertEqual(decode_fast(data), ([], 0))
-        self.assertEqual(RequestDecoder().feed(data), decode_generally(data))
-
-    def test_fast_path(self) -> None:
-        """Frequent requests use the fast path, up to the limits."""
+    def test_largest_fields(self) -> None:
         row, col = b"r" * MAX_ROW_BYTES, b"~" * MAX_COL_BYTES
-        self.assert_fast(b"GET;%b;%b\r\n" % (row, col), Get(row, col))
-        self.assert_fast(b"PUTV;%b;%b;5;\r\n;\r\n\r\n" % (row, col), Put(row, col, b"\r\n;\r\n"))
-        self.assert_fast(b"PUTV;r;c;0;\r\n", Put(b"r", b"c", b""))
+        self.assert_decoded(b"GET;%b;%b\r\n" % (row, col), Get(row, col))
+        self.assert_decoded(b"PUTV;%b;%b;5;\r\n;\r\n\r\n" % (row, col), Put(row, col, b"\r\n;\r\n"))
+        self.assert_decoded(b"PUTV;r;c;0;\r\n", Put(b"r", b"c", b""))
         value = b"v" * MAX_VALUE_BYTES
-        self.assert_fast(b"PUTV;r;c;%d;%b\r\n" % (len(value), value), Put(b"r", b"c", value))
+        self.assert_decoded(b"PUTV;r;c;%d;%b\r\n" % (len(value), value), Put(b"r", b"c", value))
         client = b"c" * MAX_CLIENT_BYTES
         request_id = RequestId(client, MAX_COUNTER)
-        self.assert_fast(b"RQID;%b;%d\r\n" % (client, MAX_COUNTER), request_id)
-        self.assert_fast(b"TRAC;%b\r\n" % (b"t" * MAX_TRACE_BYTES), TraceId(b"t" * MAX_TRACE_BYTES))
+        self.assert_decoded(b"RQID;%b;%d\r\n" % (client, MAX_COUNTER), request_id)
+        self.assert_decoded(
+            b"TRAC;%b\r\n" % (b"t" * MAX_TRACE_BYTES), TraceId(b"t" * MAX_TRACE_BYTES)
+        )
 
     def test_reads_and_escaped_names(self) -> None:
         name = bytes(range(256)) + b"=41 =\r\n_"
@@ -102,12 +96,12 @@ class FastRequestTests(SynchronousTestCase):
             Scan(b"r", b"", b"z", 10, reverse=True, max_value=0),
             Mutate(name, (AddToCell(name, 1), AppendCell(name, b"%41", name), DeleteCell(name))),
         ):
-            self.assert_fast(encode_request(request), request)
+            self.assert_decoded(encode_request(request), request)
 
     def test_mutations(self) -> None:
-        """Mutations with all kinds of operations use the fast path."""
         operations = (
             IfVersion(b"a", 0),
+            IfVersion(b"z", MAX_COUNTER),
             IfValue(b"b", b"\r\n"),
             AddToCell(b"n", -3),
             AddToCell(b"m", 2, 10),
@@ -118,11 +112,11 @@ class FastRequestTests(SynchronousTestCase):
         )
         for count in range(1, len(operations) + 1):
             request = Mutate(b"row", operations[:count])
-            self.assert_fast(encode_request(request), request)
+            self.assert_decoded(encode_request(request), request)
         most = Mutate(b"r" * MAX_ROW_BYTES, (DeleteCell(b"c"),) * MAX_MUTATIONS)
-        self.assert_fast(encode_request(most), most)
+        self.assert_decoded(encode_request(most), most)
 
-    def test_other_mutations(self) -> None:
+    def test_incomplete_and_invalid_mutations(self) -> None:
         for data in (
             b"MUTA;r;0\r\n",
             b"MUTA;r;2\r\nDEL;c\r\n",
@@ -130,16 +124,15 @@ class FastRequestTests(SynchronousTestCase):
             b"MUTA;r;1\r\nDEL;c;d\r\n",
             b"MUTA;r;1\r\nPUT;c;2;vv\r",
             b"MUTA;r;1\r\nPUT;c;1;vv\r\n",
-            b"MUTA;r;1\r\nIFV;c;%d\r\n" % MAX_COUNTER,
+            b"MUTA;r;1\r\nIFV;c;%d\r\n" % (MAX_COUNTER + 1),
             b"MUTA;r;1\r\nAPP;%b;1;v\r\n" % (b"p" * (MAX_PREFIX_BYTES + 1)),
             b"MUTA;r;1\r\nAPN;p;n;1;v\r\n",
             b"MUTA;r;%d\r\n" % (MAX_MUTATIONS + 1) + b"DEL;c\r\n" * (MAX_MUTATIONS + 1),
             b"MUTA;r;5\r\n" + (b"PUT;c;%d;" % 2**20 + b"v" * 2**20 + b"\r\n") * 5,
         ):
-            self.assert_not_fast(data)
+            self.assert_not_decoded(data)
 
-    def test_general_parser(self) -> None:
-        """Other, incomplete and invalid messages use the general parser."""
+    def test_incomplete_and_invalid_messages(self) -> None:
         for data in (
             b"GET;%b;c\r\n" % (b"r" * (MAX_ROW_BYTES + 1)),
             b"GET;r;%b\r\n" % (b"c" * (MAX_COL_BYTES + 1)),
@@ -162,13 +155,15 @@ class FastRequestTests(SynchronousTestCase):
             b"RQID;%b;1\r\n" % (b"c" * (MAX_CLIENT_BYTES + 1)),
             b"TRAC;%b\r\n" % (b"t" * (MAX_TRACE_BYTES + 1)),
         ):
-            self.assert_not_fast(data)
+            self.assert_not_decoded(data)
 
-    def test_stops_at_first_other_request(self) -> None:
-        """The general parser continues where the fast path stops."""
-        data = b"GET;r;c\r\nTRAC;t\r\nMAP\r\nGET;r;c\r\n"
-        self.assertEqual(decode_fast(data)[1], len(b"GET;r;c\r\nTRAC;t\r\n"))
-        self.assertEqual(RequestDecoder().feed(data), decode_generally(data))
+    def test_pipelined_requests(self) -> None:
+        found = self.decode(b"GET;r;c\r\nTRAC;t\r\nMAP\r\nGET;r;c\r\n")
+        self.assertEqual(found, [Get(b"r", b"c"), TraceId(b"t"), Map(), Get(b"r", b"c")])
+
+    def test_value_after_a_name_with_carriage_return(self) -> None:
+        """The value of an invalid request is not taken for a request."""
+        self.assert_not_decoded(b"PUTV;r\r;c;5;\r\nMAP\r\n")
 
     @given(
         st.lists(
@@ -181,49 +176,32 @@ class FastRequestTests(SynchronousTestCase):
             )
         )
     )
-    def test_same_result(self, lines: list[tuple[bytes, bytes, bytes]]) -> None:
+    def test_any_lines_in_pieces(self, lines: list[tuple[bytes, bytes, bytes]]) -> None:
         data = b"".join(b";".join(line) + b"\r\n" for line in lines)
-        self.assertEqual(RequestDecoder().feed(data), decode_generally(data))
+        self.decode(data)
 
 
-class _GeneralReplyDecoder(ReplyDecoder):
-    """A decoder without the fast path."""
+class ReplyTests(DecoderTestCase):
+    decoder = ReplyDecoder
 
-    def _parse_fast(self, data: bytes, output: object) -> int:
-        return 0
-
-
-def decode_replies_generally(data: bytes) -> list[Reply | Malformed]:
-    return _GeneralReplyDecoder().feed(data)
-
-
-def decode_replies_fast(data: bytes) -> tuple[list[Reply | Malformed], int]:
-    output: list[Reply | Malformed] = []
-    taken = parse_simple_replies(data, output)
-    return output, taken
-
-
-class FastReplyTests(SynchronousTestCase):
-    def test_fast_path(self) -> None:
-        """Replies to GET and PUTV use the fast path, up to the limits."""
+    def test_smallest_and_largest_fields(self) -> None:
         value = b"v" * MAX_VALUE_BYTES
         for data, reply in (
             (b"+OK;%d\r\n" % MAX_COUNTER, Ok(MAX_COUNTER)),
             (b"-MISSING\r\n", Missing()),
+            (b"+OK;1;local\r\n", Ok(1, local=True)),
+            (b"!CHANGED;r;1\r\n", Changed(b"r", 1)),
             (b"+OK;7;-1;2\r\n", Ok(7, sums=(-1, 2))),
             (b"+CELLS;0;0\r\n", Cells((), False)),
             (b"+VAL;7;0;\r\n", Value(7, b"")),
             (b"+VAL;7;2;\r\n\r\n", Value(7, b"\r\n")),
             (b"+VAL;%d;%d;%b\r\n" % (MAX_COUNTER, len(value), value), Value(MAX_COUNTER, value)),
         ):
-            self.assertEqual(decode_replies_fast(data), ([reply], len(data)))
-            self.assertEqual(decode_replies_generally(data), [reply])
+            self.assert_decoded(data, reply)
 
-    def test_general_parser(self) -> None:
-        """Other, incomplete and invalid messages use the general parser."""
+    def test_incomplete_and_invalid_messages(self) -> None:
         for data in (
             b"+OK;%d\r\n" % (MAX_COUNTER + 1),
-            b"+OK;1;local\r\n",
             b"+OK;\r\n",
             b"+OK;1\r",
             b"-MISSING;\r\n",
@@ -231,36 +209,28 @@ class FastReplyTests(SynchronousTestCase):
             b"+VAL;7;1;vv\r\n",
             b"+VAL;%d;1;v\r\n" % (MAX_COUNTER + 1),
             b"+VAL;1;%d;" % (MAX_VALUE_BYTES + 1) + b"v" * (MAX_VALUE_BYTES + 1) + b"\r\n",
-            b"!CHANGED;r;1\r\n",
         ):
-            self.assertEqual(decode_replies_fast(data), ([], 0))
-            self.assertEqual(ReplyDecoder().feed(data), decode_replies_generally(data))
+            self.assert_not_decoded(data)
 
     @given(
         st.lists(st.sampled_from([b"+OK;1", b"+VAL;1;1;v", b"-MISSING", b"-BUSY;5", b"+VAL;1;2;v"]))
     )
-    def test_same_result(self, lines: list[bytes]) -> None:
+    def test_any_lines_in_pieces(self, lines: list[bytes]) -> None:
         data = b"".join(line + b"\r\n" for line in lines)
-        self.assertEqual(ReplyDecoder().feed(data), decode_replies_generally(data))
+        self.decode(data)
 
-
-class FastCellTests(SynchronousTestCase):
-    def test_fast_path(self) -> None:
-        """A page uses the fast path if it is complete and valid."""
+    def test_cells(self) -> None:
         data = b"+CELLS;2;1\r\nr%3B;a b;7;9;3;\r\n;\r\ns;%00;8;0;0;\r\n"
         cells = CellLine(b"r;", b"a b", 7, 9, b"\r\n;"), CellLine(b"s", b"\0", 8, 0, b"")
-        self.assertEqual(decode_replies_fast(data), ([Cells(cells, True)], len(data)))
+        self.assert_decoded(data, Cells(cells, True))
         for end in range(len(data)):
-            self.assertEqual(decode_replies_fast(data[:end]), ([], 0))
+            self.assertEqual(self.decode(data[:end]), [])
         for refused in (b"%4;c;1;1;0;\r\n", b"r;c;1;1;0;xx", b"r;c;9%b;1;0;\r\n" % (b"9" * 18)):
-            self.assertEqual(decode_replies_fast(b"+CELLS;1;0\r\n" + refused), ([], 0))
+            self.assert_not_decoded(b"+CELLS;1;0\r\n" + refused)
 
     @given(st.lists(st.tuples(_FIELDS, _FIELDS, _FIELDS, _FIELDS), max_size=4), st.integers(0, 80))
-    def test_same_result(self, cells: list[tuple[bytes, ...]], split: int) -> None:
-        """The fast path does not change what is decoded or refused."""
+    def test_any_cells_in_pieces(self, cells: list[tuple[bytes, ...]], split: int) -> None:
         data = b"+CELLS;%d;0\r\n" % len(cells)
         data += b"".join(b"%b;%b;%b;1;%b;value12\r\n" % each for each in cells)
-        fast, general = ReplyDecoder(), _GeneralReplyDecoder()
-        found = fast.feed(data[:split]) + fast.feed(data[split:])
-        with patch.object(replies, "parse_simple_cells", return_value=0):
-            self.assertEqual(found, general.feed(data[:split]) + general.feed(data[split:]))
+        decoder = ReplyDecoder()
+        self.assertEqual(decoder.feed(data[:split]) + decoder.feed(data[split:]), self.decode(data))
