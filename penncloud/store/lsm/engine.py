@@ -30,7 +30,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import Deferred, fail
 from twisted.logger import Logger
 
@@ -41,12 +41,10 @@ from penncloud.store.lsm.appending import Appender
 from penncloud.store.lsm.compaction import Compactor, Merger
 from penncloud.store.lsm.entry import Entry, Void, encode
 from penncloud.store.lsm.errors import TableDamaged
-from penncloud.store.lsm.flush import Flusher
-from penncloud.store.lsm.idle import IdleMemory
+from penncloud.store.lsm.flush import Flusher, IdleMemory
 from penncloud.store.lsm.lifecycle import TabletLifecycle, TabletRecovery
 from penncloud.store.lsm.manifest import Manifest, TabletState
 from penncloud.store.lsm.memtable import StoredCell
-from penncloud.store.lsm.metrics import register_gauges
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.purge import FilePurger
 from penncloud.store.lsm.recovery import Replay
@@ -90,7 +88,7 @@ class Engine:
         self._lifecycle = TabletLifecycle(
             self._store, self._appender, self._flusher, self._compactor
         )
-        register_gauges(registry, self._store, self._appender)
+        _register_gauges(registry, self._store, self._appender)
 
     # -- opening and closing ------------------------------------------------------------------
 
@@ -458,3 +456,35 @@ class Engine:
         found = self._store.tablet(tablet)
         found.check()
         return Snapshot(self._store, found)
+
+
+def _register_gauges(registry: CollectorRegistry, store: Store, appender: Appender) -> None:
+    """Add gauges, which are computed when the metrics are collected. The counters are in `store`."""
+    tablets, tables, cache = store.tablets, store.tables, store.cache
+
+    def gauge(name: str, description: str, value: Callable[[], float]) -> None:
+        Gauge(f"penncloud_lsm_{name}", description, registry=registry).set_function(value)
+
+    gauge("memtable_bytes", "Size of all memtables", lambda: store.memory_bytes)
+    gauge("log_segments", "Log segments in use", lambda: store.wal.segments)
+    gauge("tables", "Table files in use", lambda: len(tables))
+    gauge(
+        "most_tables",
+        "Largest number of tables of one tablet",
+        lambda: max((len(tablet.tables) for tablet in tablets.values()), default=0),
+    )
+    gauge(
+        "table_bytes",
+        "Size of the table files in use",
+        lambda: sum(table.size_bytes for table in tables.values()),
+    )
+    gauge("stalled_appends", "Appends that wait for a flush", lambda: appender.waiting)
+    gauge("value_files", "Files with large values", lambda: store.values.count)
+    gauge("cache_hits", "Blocks found in the cache", lambda: cache.hits)
+    gauge("cache_misses", "Blocks read from files", lambda: cache.misses)
+    gauge("cache_bytes", "Size of the block cache", lambda: cache.size_bytes)
+    gauge(
+        "damaged_tablets",
+        "Damaged tablets",
+        lambda: sum(bool(tablet.damage) for tablet in tablets.values()),
+    )

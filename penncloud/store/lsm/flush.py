@@ -31,10 +31,10 @@ from attrs import frozen
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.errors import DiskFailed, DiskFull
+from penncloud.platform.errors import DiskFailed, DiskFull, PennCloudError
 from penncloud.store.lsm.appending import Appender
 from penncloud.store.lsm.background import MANY_CELLS, BackgroundWorker, Pacer, free_in_slices
-from penncloud.store.lsm.block import encode_runs
+from penncloud.store.lsm.block import Block, encode_runs
 from penncloud.store.lsm.compaction import Compactor
 from penncloud.store.lsm.entry import Entry, encode_entries
 from penncloud.store.lsm.errors import NoSuchTablet, TableDamaged
@@ -49,6 +49,13 @@ from penncloud.store.lsm.tablet import TabletStore
 _RETRY_S: Final = 1.0
 # Relocated entries are written in log records of this size, unless a single entry is larger.
 _RECORD_BYTES: Final = 1024 * 1024
+
+IDLE_S: Final = 10.0
+# The most that an idle engine writes and reads in `IDLE_S`. Background jobs do a little of both.
+_MAX_WRITTEN_BYTES: Final = 32 * 1024
+_MAX_READ_BLOCKS: Final = 100
+# Smaller memtables stay, because many small tables would cause more compactions.
+MIN_FLUSHED_BYTES: Final = 1024 * 1024
 
 
 @frozen
@@ -306,3 +313,41 @@ class Flusher(BackgroundWorker[_Job]):
             return manifest.with_tablet(tablet.tablet, moved)
 
         await store.edit(change)
+
+
+class IdleMemory:
+    """Frees the memory that an engine has filled under load, when it has become idle.
+
+    Without writes, the memtables are flushed, which also shortens the next start. Without reads, the data
+    blocks leave the cache; the operating system still caches the files. Indexes stay, because they take
+    long to read.
+    """
+
+    def __init__(self, store: Store, flusher: Flusher) -> None:
+        self._store = store
+        self._flusher = flusher
+        self._checked_at = store.clock.seconds()
+        self._memory_bytes = 0
+        self._read_blocks = 0
+
+    def free(self) -> None:
+        """Free what has not been in use since the last check. Call this periodically."""
+        store, cache = self._store, self._store.cache
+        now = store.clock.seconds()
+        if now - self._checked_at < IDLE_S:
+            return
+        self._checked_at = now
+        written_bytes = store.memory_bytes - self._memory_bytes
+        read_blocks = cache.hits + cache.misses - self._read_blocks
+        self._memory_bytes += written_bytes
+        self._read_blocks += read_blocks
+        if read_blocks <= _MAX_READ_BLOCKS:
+            cache.remove_kind(Block)
+        if 0 <= written_bytes <= _MAX_WRITTEN_BYTES and store.memory_bytes >= MIN_FLUSHED_BYTES:
+            self._flush()
+
+    def _flush(self) -> None:
+        for tablet in self._store.tablets.values():
+            if tablet.active.size_bytes >= MIN_FLUSHED_BYTES and not tablet.damaged:
+                flushed = self._flusher.request(tablet.tablet)
+                flushed.addErrback(lambda failure: failure.trap(PennCloudError))

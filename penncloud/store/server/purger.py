@@ -20,7 +20,7 @@ from penncloud.store.server.context import ServerContext
 from penncloud.store.server.purge_messages import Purge, Purged, ReadVersions, Versions
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replicas import Replicas
-from penncloud.store.server.tablet_meta import decode_meta
+from penncloud.store.server.tablet import decode_meta
 
 CALLER_ROLES: Final = frozenset(("admin",))
 # How long a purge waits until the replicas have applied their entries.

@@ -18,9 +18,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import chain, islice
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from attrs import frozen
+import msgspec
+from attrs import define, field, frozen
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
@@ -35,6 +36,8 @@ from penncloud.store.replication.replica import Replica
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.decide import NO_CELL, CellState, RowReader, decide
 from penncloud.store.server.dedup import (
+    CorruptTable,
+    DedupTable,
     ExpiredRequestId,
     FailedComparison,
     decode_outcome,
@@ -52,7 +55,6 @@ from penncloud.store.server.reads import (
 )
 from penncloud.store.server.space import STORAGE_FULL
 from penncloud.store.server.split import PREPARE, Split, last_split, split_entry, split_of
-from penncloud.store.server.tablet_meta import TabletMeta, decode_meta
 from penncloud.store.server.uncommitted import Respond, UncommittedWrites, Write
 from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_SCAN_CELLS
 from penncloud.store.wire.messages import (
@@ -72,8 +74,41 @@ from penncloud.store.wire.messages import (
     Value,
 )
 
+_Encoded = tuple[bytes, Split | None]
+_DECODER: Final[msgspec.msgpack.Decoder[_Encoded]] = msgspec.msgpack.Decoder(_Encoded)
+
 _R = TypeVar("_R", Get, GetMany, Scan)
 _log = Logger()
+
+
+@define(eq=False)
+class TabletMeta:
+    """Data of a tablet besides its cells: the outcomes of recent mutations, and a committed split.
+
+    It is part of each checkpoint, as a msgpack array [table of request ids, split]. The split is nil or
+    [at, left, right, version, entry_epoch].
+    """
+
+    request_ids: DedupTable = field(factory=DedupTable)
+    split: Split | None = None
+
+    def encode(self) -> bytes:
+        return msgspec.msgpack.encode((self.request_ids.encode(), self.split))
+
+
+def decode_meta(data: bytes, tablet: int) -> TabletMeta:
+    """Decode the data of a tablet. It is empty for a new one. Raises CorruptTable."""
+    meta = TabletMeta()
+    if data:
+        try:
+            request_ids, split = _DECODER.decode(data)
+        except msgspec.DecodeError as error:
+            raise CorruptTable(f"invalid data of a tablet: {error}") from error
+        meta.request_ids.restore(request_ids)
+        # The two halves of a split start with the data of the whole tablet.
+        if split is not None and not split.creates(tablet):
+            meta.split = split
+    return meta
 
 
 @frozen

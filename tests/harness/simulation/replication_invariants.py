@@ -33,7 +33,7 @@ from penncloud.store.server.dedup import EXPIRED
 from penncloud.store.server.node import StorageNode
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.split import Split, split_of
-from penncloud.store.server.tablet_meta import decode_meta
+from penncloud.store.server.tablet import decode_meta
 from tests.harness.simulation.host import Host
 from tests.harness.simulation.process import Process
 

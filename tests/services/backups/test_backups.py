@@ -17,8 +17,12 @@ from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.frames import encode_frame
-from penncloud.services.backups.storage.layers import MAX_LAYERS, MAX_OUTDATED, SavedCell
+from penncloud.services.backups.storage.layers import (
+    MAX_LAYERS,
+    MAX_OUTDATED,
+    SavedCell,
+    encode_frame,
+)
 from penncloud.services.backups.storage.repository import (
     MIN_PACKED_BYTES,
     Manifest,

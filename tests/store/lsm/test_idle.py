@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.lsm.idle import IDLE_S
+from penncloud.store.lsm.flush import IDLE_S
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.options import EngineOptions
 from tests.store.lsm.machine import Machine, put

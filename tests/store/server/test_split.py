@@ -13,7 +13,7 @@ from penncloud.store.server.split import (
     split_entry,
     split_of,
 )
-from penncloud.store.server.tablet_meta import TabletMeta, decode_meta
+from penncloud.store.server.tablet import TabletMeta, decode_meta
 
 _SPLIT = Split(2**31, 7, 8, 41, 3)
 

@@ -2,7 +2,6 @@
 
 - `repository`: the format of a target
 - `layers`: the cells of a tablet, as changes that backups share
-- `frames`: frames with checksums
 - `files`: the files of a target, and a directory as a target
 - `bucket`: an S3 bucket as a target
 - `targets`: opens one of these two

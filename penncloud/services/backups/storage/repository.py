@@ -43,14 +43,15 @@ from penncloud.services.backups.storage.files import (
     read_part,
     write_file,
 )
-from penncloud.services.backups.storage.frames import checksum, read_frames
 from penncloud.services.backups.storage.layers import (
     LayerWriter,
     PackedValue,
     SavedCell,
+    checksum,
     current_cells,
     find_layers,
     layer_path,
+    read_frames,
 )
 
 # Smaller values are stored with their cells.
