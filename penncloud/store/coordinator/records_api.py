@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.platform.environment import Environment
-from penncloud.rpc.errors import CallFailed, RpcError
+from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.store.coordinator.cluster_records import (
     PUBLIC,
@@ -16,10 +16,10 @@ from penncloud.store.coordinator.cluster_records import (
     check_size,
 )
 from penncloud.store.coordinator.commands import SetRecord
-from penncloud.store.coordinator.messages import CoordinatorStatus, GetStatus
-from penncloud.store.coordinator.peers import STATUS_TIMEOUT_S, Peers
+from penncloud.store.coordinator.legacy import check_support_for_records
+from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import RaftDriver, accepted
-from penncloud.store.coordinator.state import RECORDS_FORMAT, ClusterRecord
+from penncloud.store.coordinator.state import ClusterRecord
 
 WRITERS: Final = ("admin", "coordinator")
 
@@ -48,29 +48,9 @@ class CoordinatorRecords:
         self, name: str, value: bytes, expected_version: int, request: str = ""
     ) -> None:
         check_size(name, value)
-        await self._check_members()
+        await check_support_for_records(self._raft, self._peers)
         command = SetRecord(self._environment.now(), name, value, expected_version, request)
         accepted(await self._raft.propose(command))
-
-    async def _check_members(self) -> None:
-        """Raise CallFailed unless all members of the group can apply SetRecord."""
-        await self._raft.read_barrier()
-        if self._raft.state.records_version:
-            return
-        for member in sorted(self._raft.membership.everyone - {self._raft.id}):
-            try:
-                status = await self._peers.call(
-                    member, GetStatus(), CoordinatorStatus, STATUS_TIMEOUT_S
-                )
-            except RpcError as error:
-                raise CallFailed(
-                    "OLD_COORDINATOR",
-                    f"{member} does not answer, so it may run an earlier version: start it, or"
-                    f" remove it with `penncloud coordinator remove {member}`",
-                ) from error
-            if status.format < RECORDS_FORMAT:
-                text = f"{member} runs an earlier version: upgrade all coordinators first"
-                raise CallFailed("OLD_COORDINATOR", text)
 
     async def _read(self, connection: RpcProtocol, call: ReadRecords) -> RecordsRead:
         caller = connection.peer_name
