@@ -179,7 +179,7 @@ def describe_effect(
                 )
             ]
             if others:
-                lines.append(tr("New users are sent to {servers}.", servers=_join(others)))
+                lines.append(tr("New users are sent to {servers}.", servers=Listed.of(others)))
             else:
                 lines.append(
                     tr("No other frontend is live and enabled, so new users cannot log in.")
@@ -295,11 +295,11 @@ def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> lis
         return _effect_on_tablets(view, server)
     if server.role == "http" and others:
         return [
-            tr("Its users are moved to {servers}.", servers=_join(others)),
+            tr("Its users are moved to {servers}.", servers=Listed.of(others)),
             tr("Their current uploads and downloads are interrupted."),
         ]
     if others:
-        return [tr("Its work is done by {servers}.", servers=_join(others))]
+        return [tr("Its work is done by {servers}.", servers=Listed.of(others))]
     effects = {
         "http": tr(
             "No other frontend is live and enabled, so nobody can use PennCloud in a browser."
@@ -359,10 +359,6 @@ def _list_tablets(tablets: list[TabletInfo]) -> str:
 def hash_range(lo: int, hi: int) -> str:
     """Return the range lo <= hash < hi as text, with both ends inclusive."""
     return f"{lo:08x}\N{EN DASH}{hi - 1:08x}"
-
-
-def _join(server_ids: list[str]) -> str:
-    return Listed.of(server_ids)
 
 
 class StoppedServers:

@@ -297,7 +297,7 @@ class KeyValueProtocol(LineReceiver):
         """Execute a request that is no mutation. The Deferred never fails."""
         try:
             if type(request) is Get and not trace_id:
-                result = self._router.get(request)
+                result = self._router.read(request)
             else:
                 with tracing.context(trace_id):
                     result = self._route(request)

@@ -144,7 +144,6 @@ class Tablet:
         self.committed = 0
         self._context = context
         self._engine = context.engine
-        self._schedule = schedule
         self._on_proposal = on_proposal
         self._meta = TabletMeta()
         # The last entry with a request id since the start, or since a checkpoint was installed.

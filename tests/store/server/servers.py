@@ -379,10 +379,8 @@ class Servers:
         def act() -> None:
             router = self.node(name)._router
             answer: ReadResult
-            if isinstance(request, Get):
-                answer = router.get(request)
-            elif isinstance(request, Scan):
-                answer = router.scan(request)
+            if isinstance(request, Get | Scan):
+                answer = router.read(request)
             else:
                 answer = mutate(router, request, request_id)
             if isinstance(answer, Deferred):

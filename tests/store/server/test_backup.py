@@ -145,7 +145,7 @@ class HoldTests(BackupTestCase):
         first, second = self.write(b"first"), self.write(b"second")
         self.clock.advance(0)
         self.assertNoResult(first)
-        self.assertEqual(self.router.get(Get(b"r", b"c")), Missing())
+        self.assertEqual(self.router.read(Get(b"r", b"c")), Missing())
         self.ask(ReleaseWrites(held.hold))
         self.assertEqual((self.done(first), self.done(second)), (Ok(2), Ok(3)))
         self.assertEqual(self.done(self.write(b"third")), Ok(4))

@@ -208,7 +208,7 @@ class OrderTests(ProtocolTestCase):
         answers: list[Reply | Deferred[Reply]] = [Missing(), Deferred(), Ok(3), Ok(4)]
         later = answers[1]
         assert isinstance(later, Deferred)
-        router = SimpleNamespace(get=lambda _: answers.pop(0), mutate=self.router.mutate)
+        router = SimpleNamespace(read=lambda _: answers.pop(0), mutate=self.router.mutate)
         self.factory = KeyValueFactory(self.clock, router, DEPTH)
         client = self.connect()
         client.send(*[Get(b"%d" % i, COL) for i in range(3)])
@@ -529,7 +529,7 @@ class CloseTests(ProtocolTestCase):
         client.protocol.connectionLost(Failure(Exception()))
         self.sync()
         self.assertEqual(self.clock.getDelayedCalls(), [])
-        self.assertEqual(self.router.get(Get(ROW, COL)), Value(2, b"v"))
+        self.assertEqual(self.router.read(Get(ROW, COL)), Value(2, b"v"))
 
     def test_stopping(self) -> None:
         """All requests are answered, and connections that do not end are aborted."""
@@ -594,7 +594,7 @@ class TraceTests(ProtocolTestCase):
 
     def test_errors(self) -> None:
         client = self.connect()
-        self.router.get = self.router.read = raise_disk_error  # type: ignore[method-assign]
+        self.router.read = raise_disk_error  # type: ignore[method-assign]
         client.send(RequestId(b"me", 1), TraceId(b"abc"), Get(ROW, COL))
         client.send(TraceId(b"abc"), Get(ROW, COL))
         (first, second) = client.replies()
@@ -609,7 +609,7 @@ class TraceTests(ProtocolTestCase):
             self.clock.advance(0.6)
             return Missing()
 
-        self.router.get = self.router.read = slow  # type: ignore[method-assign]
+        self.router.read = slow  # type: ignore[method-assign]
         client.send(TraceId(b"abc"), Get(ROW, COL), Get(ROW, COL))
         self.assertEqual(client.replies(), [Missing(), Missing()])
         self.assertEqual(

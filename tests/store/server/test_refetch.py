@@ -74,7 +74,7 @@ class DamageTests(ServersTestCase):
 
     def get(self, servers: Servers, name: str, row: bytes) -> object:
         try:
-            return servers.node(name)._router.get(Get(row, b"c"))
+            return servers.node(name)._router.read(Get(row, b"c"))
         except TabletDamaged:
             return None
 

@@ -115,8 +115,7 @@ class RouterTests(SynchronousTestCase):
         self.assertEqual(self.put(b"row"), Busy(NOT_SERVING_RETRY_MS))
         self.assign([msgspec.structs.replace(tablets[0], incarnation=1)])
         for request in (Get(b"row", b"c"), ScanTablet(1, b"", b"", 1, 0)):
-            asked = self.router.get if isinstance(request, Get) else self.router.scan_tablet
-            self.assertEqual(asked(request), Busy(NOT_SERVING_RETRY_MS))  # type: ignore[arg-type]
+            self.assertEqual(self.router.read(request), Busy(NOT_SERVING_RETRY_MS))
         self.assertEqual(
             self.router.watch(Watch(b"row"), UnusedWatcher()), Busy(NOT_SERVING_RETRY_MS)
         )
@@ -136,10 +135,10 @@ class RouterTests(SynchronousTestCase):
         again.open()
         again.assign(mine)
         again.settle()
-        self.assertEqual(again.router.get(Get(b"row", b"c")), Busy(NOT_SERVING_RETRY_MS))
+        self.assertEqual(again.router.read(Get(b"row", b"c")), Busy(NOT_SERVING_RETRY_MS))
         again.assign([msgspec.structs.replace(mine[0], epoch=2, incarnation=2)])
         again.settle()
-        self.assertEqual(again.router.get(Get(b"row", b"c")), Value(2, b"row"))
+        self.assertEqual(again.router.read(Get(b"row", b"c")), Value(2, b"row"))
 
     def test_lost_tablet(self) -> None:
         """A tablet that was confirmed and is missing is reported as damaged, and not created again."""
@@ -148,10 +147,8 @@ class RouterTests(SynchronousTestCase):
         for request in (Get(b"row", b"c"), ScanTablet(1, b"", b"", 1, 0), Watch(b"row")):
             with self.assertRaisesRegex(TabletDamaged, "tablet 1 is damaged: .* missing"):
                 match request:
-                    case Get():
-                        self.router.get(request)
-                    case ScanTablet():
-                        self.router.scan_tablet(request)
+                    case Get() | ScanTablet():
+                        self.router.read(request)
                     case Watch():
                         self.router.watch(request, UnusedWatcher())
         with self.assertRaises(TabletDamaged):
@@ -164,7 +161,7 @@ class RouterTests(SynchronousTestCase):
         """Clients are redirected to the primary, and the damage is reported."""
         whole = msgspec.structs.replace(assigned(1, set())[0], confirmed=True)
         self.assign([whole])
-        self.assertEqual(self.router.get(Get(b"row", b"c")), Moved("", 1))
+        self.assertEqual(self.router.read(Get(b"row", b"c")), Moved("", 1))
         [tip] = self.server.replicas.changes(0).changed
         self.assertEqual((tip.damaged, tip.eligible), (True, False))
 
@@ -199,7 +196,7 @@ class RouterTests(SynchronousTestCase):
         mine = without_others(assigned(1, {1}))
         self.create(mine)
         self.assign(mine)
-        self.assertEqual(self.router.get(Get(b"row", b"c")), Missing())
+        self.assertEqual(self.router.read(Get(b"row", b"c")), Missing())
         self.router.is_stopping = True
         self.assertIsInstance(self.put(b"other"), Busy)
-        self.assertIsInstance(self.router.get(Get(b"row", b"c")), Busy)
+        self.assertIsInstance(self.router.read(Get(b"row", b"c")), Busy)
