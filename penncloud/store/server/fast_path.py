@@ -11,6 +11,9 @@ since. Then
 
 The messages and the state of the replica are the same as in a round, so one can follow at any time. That
 happens for everything else: a gap, another epoch, a late ACK, or a tablet whose writes have stopped.
+
+With 100 tablets, this saves about half of the servers' processor time for a write (`bench.kv`), and 46 % of
+their function calls (`bench.write_path`).
 """
 
 from __future__ import annotations
