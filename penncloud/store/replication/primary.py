@@ -39,7 +39,7 @@ Phase = Literal["sealing", "waiting", "preparing", "done"]
 
 @define(eq=False)
 class Takeover:
-    """How a replica starts to serve as primary of an epoch.
+    """The phases in which a replica starts to serve as primary of an epoch.
 
     sealing     The epoch is stored, so that PREPs of earlier primaries are rejected.
     waiting     Another primary may still have a lease from this replica.

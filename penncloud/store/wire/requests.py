@@ -235,7 +235,7 @@ def _request_with_value(command: bytes, fields: list[bytes], value: bytes) -> Re
     if command == b"CPUV":
         version = parse_number(fields[2])
         return CompareVersionAndPut(parse_row(fields[0]), parse_col(fields[1]), version, value)
-    # The two values of CPUT were read as one.
+    # For CPUT, `value` contains both values and the `;` between them.
     end = parse_size(fields[2])
     if value[end : end + 1] != b";":
         raise FramingError("FRAMING", WRONG_SIZE)
