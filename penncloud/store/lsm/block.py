@@ -81,15 +81,9 @@ def encode_runs(runs: Iterable[list[tuple[bytes, Slot]]]) -> Iterator[list[RawCe
     """Encode cells, in batches that need little time and memory."""
     cells: list[RawCell] = []
     size = 0
-    pack = _CELL_HEADER.pack
     for run in runs:
         for key, slot in run:
-            if type(slot) is StoredCell:
-                # Same as `encode_cell`, but faster. A flush spends most of its time here.
-                value = slot.value
-                cell = pack(len(key), len(value), slot.version) + key + value
-            else:
-                cell = encode_cell(key, slot)
+            cell = encode_cell(key, slot)
             cells.append((key, cell))
             size += len(cell)
             if size >= _BATCH_BYTES:

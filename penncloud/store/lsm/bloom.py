@@ -68,6 +68,6 @@ class BloomBuilder:
 
 
 def may_contain(words: bytes, probe: Probe) -> bool:
-    """Return False if the key was not added. `Table.get` has a copy of this code."""
+    """Return False if the key was not added."""
     start = (probe[0] * (len(words) // WORD_BYTES) >> 32) * WORD_BYTES
     return int.from_bytes(words[start : start + WORD_BYTES], "little") & probe[1] == probe[1]

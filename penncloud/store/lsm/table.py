@@ -37,7 +37,7 @@ from penncloud.store.lsm.block import (
     references_in,
     verify_part,
 )
-from penncloud.store.lsm.bloom import WORD_BYTES, Probe, may_contain, probe_of
+from penncloud.store.lsm.bloom import Probe, may_contain, probe_of
 from penncloud.store.lsm.cache import BlockCache, Cached
 from penncloud.store.lsm.errors import NewerFormat, TableDamaged
 from penncloud.store.lsm.memtable import FIRST_RUN_CELLS, MAX_RUN_CELLS, Slot
@@ -92,11 +92,10 @@ class _Index(Cached):
     A wrong place of a data block is noticed by the block's checksum, which includes its offset.
     """
 
-    __slots__ = ("_block", "keys", "word_count", "words")
+    __slots__ = ("_block", "keys", "words")
 
     def __init__(self, words: bytes, block: Block) -> None:
         self.words = words
-        self.word_count = len(words) // WORD_BYTES
         # Unlike a list, a tuple of bytes is not visited by each full garbage collection.
         self.keys = tuple(block.fixed_keys(BLOCK_AT.size))
         self._block = block
@@ -205,10 +204,7 @@ class Table:
         cached = self._cached
         index: _Index = cached.get(_INDEX) or self._load_index()
         index.used = True
-        # Same as `may_contain`, but faster.
-        position, bits = probe
-        start = (position * index.word_count >> 32) * WORD_BYTES
-        if int.from_bytes(index.words[start : start + WORD_BYTES], "little") & bits != bits:
+        if not may_contain(index.words, probe):
             return None
         number = bisect_right(index.keys, key) - 1
         if number < 0:
