@@ -17,15 +17,15 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from twisted.logger import ILogObserver
+from twisted.logger import ILogObserver, textFileLogObserver
 from twisted.python.logfile import LogFile
 from twisted.python.usage import UsageError
 from twisted.scripts.twistd import ServerOptions, runApp  # type: ignore[attr-defined]
 
 from penncloud.platform.disks.file_owners import give_to_owner
 from penncloud.platform.json_log import JsonLog
-from penncloud.platform.monitoring.text_log import text_log
 from penncloud.platform.process import end_with_parent
+from penncloud.platform.text.terminal_text import escaping
 from penncloud.platform.twisted_internals import LogFileHook
 
 LOG_BYTES: Final = 8 * 1024 * 1024
@@ -49,7 +49,7 @@ def rotated_log(path: str, log_format: str) -> ILogObserver:
     file: Any = _OwnLogFile.fromFullPath(
         path, rotateLength=LOG_BYTES, maxRotatedFiles=LOG_FILES, defaultMode=0o600
     )
-    return JsonLog(file) if log_format == "json" else text_log(file)
+    return JsonLog(file) if log_format == "json" else textFileLogObserver(escaping(file))
 
 
 def main(arguments: Sequence[str]) -> None:

@@ -5,11 +5,12 @@ import io
 import json
 import sys
 import unicodedata
+from pathlib import Path
 
 from twisted.logger import Logger
 
 from penncloud.cli._main import run
-from penncloud.platform.monitoring.text_log import text_log
+from penncloud.deploy.child import rotated_log
 from tests.cli.people.test_accounts import CommandCase
 
 TEXT = "Zoë\x1b[2J\x9b1m\x07\x08\x7f\u202e!"
@@ -52,6 +53,6 @@ class ControlCharacterTests(CommandCase):
         self.check_plain(self.output("note", "show", "ada", "/a.txt"))
 
     def test_the_log_of_a_server_is_plain_text(self):
-        output = io.StringIO()
-        Logger(observer=text_log(output)).info("audit: {target}", target=TEXT)
-        self.check_plain(output.getvalue())
+        path = self.mktemp()
+        Logger(observer=rotated_log(path, "text")).info("audit: {target}", target=TEXT)
+        self.check_plain(Path(path).read_text("utf-8"))
