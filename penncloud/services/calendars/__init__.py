@@ -9,7 +9,7 @@ One calendar
 - `importing`, `subscriptions`, `feeds`, `birthdays`: events from files, other servers and contacts
 
 Other people
-- `sharing`, `links`: shares and public links; whether a link works
+- `sharing`: shares and public links
 - `scheduling/`, `preferences`: invitations, answers and rooms; the calendars that they use
 - `reminders`, `reader_reminders`, `notifications`: alarms; those of readers; the kinds of notifications
 

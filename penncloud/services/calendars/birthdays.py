@@ -18,8 +18,13 @@ from penncloud.services.calendars.ical.components import (
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.importing import mirror
-from penncloud.services.calendars.titles import BIRTHDAY_OF
-from penncloud.services.calendars.view import BIRTHDAYS_TITLE, COLOR, FROM_CONTACTS, SOURCE
+from penncloud.services.calendars.view import (
+    BIRTHDAY_OF,
+    BIRTHDAYS_TITLE,
+    COLOR,
+    FROM_CONTACTS,
+    SOURCE,
+)
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection, etag_of
 from penncloud.services.cooperation import BirthdayCalendar
 from penncloud.services.identity.quotas import QuotaExceeded

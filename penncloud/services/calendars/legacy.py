@@ -11,8 +11,16 @@ from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import BYTES
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.task_index import BEGUN, COMPLETE, has_task_index, task_entries
-from penncloud.services.calendars.time_index import ANY_DAY, ENDLESS, candidates, index_entries
+from penncloud.services.calendars.time_index import (
+    ANY_DAY,
+    BEGUN,
+    COMPLETE,
+    ENDLESS,
+    candidates,
+    has_task_index,
+    index_entries,
+    task_entries,
+)
 from penncloud.services.collections.collections import (
     BadObject,
     Collection,

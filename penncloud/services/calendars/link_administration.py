@@ -11,8 +11,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import Row
 from penncloud.services.calendars.calendars import Calendars, link_position
 from penncloud.services.calendars.cells import LINKS
-from penncloud.services.calendars.links import maker_of
-from penncloud.services.calendars.sharing import LINK_PATH, CalendarSharing
+from penncloud.services.calendars.sharing import LINK_PATH, CalendarSharing, maker_of
 from penncloud.services.calendars.view import LINK, SEPARATOR, BusyTimes, CalendarView
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.people import People

@@ -19,9 +19,7 @@ from attrs import define, field, frozen
 from penncloud.platform.i18n import Listed, Moment, tr, wording_of
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.platform.scheduling.wall_clock import is_ahead
-from penncloud.services.base.notifications import (
-    Notification,
-)
+from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import TEXT
 from penncloud.services.base.rights import Read
 from penncloud.services.calendars.calendars import Calendars
@@ -47,8 +45,14 @@ from penncloud.services.calendars.reader_reminders import (
     key_of,
 )
 from penncloud.services.calendars.scheduling.texts import NO_TITLE, period_of
-from penncloud.services.calendars.titles import event_title
-from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView, Item, event_url
+from penncloud.services.calendars.view import (
+    SOURCE,
+    BusyTimes,
+    CalendarView,
+    Item,
+    event_title,
+    event_url,
+)
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender

@@ -23,8 +23,7 @@ from penncloud.services.base.text_index.segments import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import zone_of
-from penncloud.services.calendars.titles import event_title
-from penncloud.services.calendars.view import CalendarView, Item, event_url
+from penncloud.services.calendars.view import CalendarView, Item, event_title, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
 

@@ -2,6 +2,9 @@
 
 The secret of a link is a property of its calendar, and its address names the owner. So it ends with the
 calendar, and only the list for administrators needs an index.
+
+The link of a group works only while the manager who made it could make it again. Version 0.4 stores no maker,
+so its links depend on all managers until one of them saves the link.
 """
 
 from __future__ import annotations
@@ -16,9 +19,9 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.notifications import Notification
-from penncloud.services.base.records import UNKNOWN
+from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Manage, NotAllowed
 from penncloud.services.calendars.calendars import (
     FEATURE,
@@ -30,25 +33,37 @@ from penncloud.services.calendars.calendars import (
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.links import LINK_MAKER, Maker, is_active, is_orphaned, maker_of
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.view import LINK, REMINDED, SEPARATOR, BusyTimes, CalendarView
-from penncloud.services.collections.collections import NoSuchCollection
+from penncloud.services.collections.collections import Collection, NoSuchCollection
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import is_valid_name
-from penncloud.services.identity.grants import CannotGrant, link_maker
+from penncloud.services.identity.accounts import find_account, is_valid_name
+from penncloud.services.identity.grants import CannotGrant, has_lost_right, link_maker
 from penncloud.services.identity.groups import find_group, group_members
+from penncloud.services.identity.rows import Group
+from penncloud.store.table import Table
 
 ShareRight = Literal["busy", "read", "write"]
 LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
 _LINK_RIGHT: Final = "link-right"
+LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
 _TEXTS: Final = {
     "busy": tr("You can see its busy times."),
     "read": tr("You can see its events."),
     "write": tr("You can see and change its events."),
 }
+
+
+class Maker(msgspec.Struct, frozen=True):
+    """The manager who has made a group's link. For a command, `name` is that of the group."""
+
+    name: Identity
+    made: float  # Unix seconds
+    secret: str  # Version 0.4 keeps this property when it replaces the link.
+    # Who has let it show more than busy times, and when.
+    opened_by: tuple[Identity, float] | None = None
 
 
 class Share(msgspec.Struct, frozen=True):
@@ -168,7 +183,7 @@ class CalendarSharing:
     ) -> PublicLink | None:
         """Create the link, or change what it shows. None revokes it, and a later one has another address.
 
-        An orphaned link becomes the user's, see `links`.
+        An orphaned link becomes the user's, see `is_orphaned`.
         """
         view = opened.require(Manage)
         old = await view.refresh()
@@ -242,6 +257,36 @@ class CalendarSharing:
         for user in sorted(set(users) - {view.user, view.owner}):
             await common.notifications.withdraw(user, share_key(view.owner, view.collection.id))
             await common.notifications.add(user, notification)
+
+
+def maker_of(calendar: Collection) -> Maker | None:
+    text = calendar.properties.get(LINK_MAKER)
+    maker = msgspec.json.decode(text, type=Maker) if text else None
+    return maker if maker and maker.secret == calendar.properties.get(LINK) else None
+
+
+async def is_active(table: Table, calendar: Collection) -> bool:
+    """Return whether the link of a calendar works. Raises Unavailable."""
+    if account := await find_account(table, calendar.owner):
+        return not account.disabled
+    group = await find_group(table, calendar.owner)
+    if group is None or not group.has_calendar:
+        return False
+    return not await is_orphaned(table, group, maker_of(calendar))
+
+
+async def is_orphaned(table: Table, group: Group, maker: Maker | None) -> bool:
+    """Return whether somebody who has made or opened a link no longer manages the calendar."""
+    if maker is None:
+        managers = await gather(find_account(table, each) for each in group.editing_managers)
+        return bool(group.former_managers) or any(x is None or x.disabled for x in managers)
+    for identity, time_s in filter(None, [(maker.name, maker.made), maker.opened_by]):
+        name = name_of(identity)
+        if identity != group.identity and (
+            name not in group.managers or await has_lost_right(table, group, identity, time_s)
+        ):
+            return True
+    return False
 
 
 def _grant_items(view: CalendarView[Manage]) -> tuple[str, str]:

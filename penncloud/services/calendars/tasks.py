@@ -19,10 +19,8 @@ from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
-from penncloud.services.calendars.ical.month_ends import (
-    without_gaps,
-)
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.rules import without_gaps
 from penncloud.services.calendars.ical.series_changes import rebuilt, set_rule
 from penncloud.services.calendars.ical.times import (
     DAY_S,

@@ -7,6 +7,10 @@ range. The longest spans, among them series without an end, are sorted by their 
 A series without an end can be in any range. So an anniversary, such as a birthday, has its day of the year
 after that end, and all others have `ANY_DAY`. Version 0.4 finds these entries, but writes them without a
 day. Each query reads those, until `legacy` has replaced them.
+
+Each task has a second entry: an open one by its due date, and any other by when it was done. Version 0.4
+writes no such entries, and each of its writes resets `Collection.index_level`. Lists then read all spans,
+until `legacy` has added the entries.
 """
 
 from __future__ import annotations
@@ -16,6 +20,7 @@ from math import inf
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from penncloud.services.base.records import json_of
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -27,6 +32,8 @@ from penncloud.services.calendars.ical.times import (
     wall_clock,
     zone_of,
 )
+from penncloud.services.calendars.ical.todos import completed_s, due_of, is_done
+from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.contents import Contents
 
 _CLASSES: Final = {"t0": 2 * DAY_S, "t1": 32 * DAY_S, "t2": 400 * DAY_S}
@@ -36,6 +43,11 @@ ENDLESS: Final = f"{_LONGEST}/{2 * _FAR_S:011x}"
 ANY_DAY: Final = f"{ENDLESS}/0000"
 # A longer range reads the anniversaries of all days.
 _MAX_DAYS: Final = 350
+_OPEN: Final = "k/open/"
+_DONE: Final = "k/done/"
+# Values of `Collection.index_level`.
+BEGUN: Final = 1
+COMPLETE: Final = 2
 
 
 class Span(msgspec.Struct, frozen=True, array_like=True):
@@ -111,6 +123,32 @@ async def spanning(contents: Contents, low_s: float, high_s: float, limit: int) 
         if span.start_s <= high_s and span.end_s >= low_s:
             names.append(name)
     return names
+
+
+def task_key(content: CalendarObject) -> str:
+    """Return the position of a task in the lists. Dates and floating times count as UTC."""
+    if is_done(content):
+        return f"{_DONE}{_FAR_S - int(completed_s(content)):011x}"
+    due = due_of(content)
+    return f"{_OPEN}{_FAR_S + (int(instant(due)) if due else _FAR_S):011x}"
+
+
+def task_entries(content: CalendarObject) -> dict[str, bytes]:
+    return {task_key(content): b""} if content.kind == "VTODO" else {}
+
+
+def has_task_index(collection: Collection) -> bool:
+    return collection.index_level >= COMPLETE
+
+
+def marked_if_empty(collection: Collection) -> Collection:
+    """Return a collection for a write. The index of one without objects is complete."""
+    return collection if collection.count else replace(collection, index_level=COMPLETE)
+
+
+async def first_tasks(contents: Contents, limit: int, *, are_done: bool) -> list[str]:
+    found = await contents.index_after(_DONE if are_done else _OPEN, "", limit)
+    return [name for _, name, _ in found]
 
 
 def _ranges(low_s: float, high_s: float, last_key: str) -> list[tuple[str, str]]:

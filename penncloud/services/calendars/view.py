@@ -23,7 +23,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, Number, tr
+from penncloud.platform.i18n import Listed, Number, tr, trc
 from penncloud.platform.scheduling.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Edit, Level, Manage, NotAllowed, Read, Right
@@ -37,6 +37,7 @@ from penncloud.services.calendars.ical.alarms import (
     seen_by,
     to_store,
 )
+from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
@@ -47,14 +48,15 @@ from penncloud.services.calendars.notes_index import (
     index_key,
     owner_of,
 )
-from penncloud.services.calendars.task_index import (
+from penncloud.services.calendars.time_index import (
+    candidates,
     first_tasks,
     has_task_index,
+    index_entries,
     marked_if_empty,
     task_entries,
     task_key,
 )
-from penncloud.services.calendars.time_index import candidates, index_entries
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import (
     DEFAULT,
@@ -102,6 +104,8 @@ BIRTHDAYS_TITLE: Final = tr("Birthdays")
 # In a type, tells that no more than the right to see busy times has been checked.
 BusyTimes: TypeAlias = object
 _Checked_co = TypeVar("_Checked_co", bound=BusyTimes, covariant=True)
+BIRTHDAY_OF: Final = "Birthday of "  # The titles that the cloud writes are stored in English.
+BUSY: Final = trc("has no time", "Busy")
 
 
 class NoSuchObject(PennCloudError):
@@ -167,6 +171,18 @@ def event_url(view: CalendarView[BusyTimes], name: str, key: str = "") -> str:
     """Return the path of the page of an object, or of the occurrence with a key."""
     path = f"/calendar/{quote(view.key, safe='')}/events/{quote(name, safe='')}"
     return f"{path}?at={key}" if key else path
+
+
+def event_title(
+    view: CalendarView[BusyTimes], item: Item, event: Component, max_chars: int | None = None
+) -> str:
+    """Return a message, the author's text, or "" if there is none."""
+    if item.is_masked:
+        return BUSY
+    title = event.text("SUMMARY")[:max_chars].strip()
+    if title.startswith(BIRTHDAY_OF) and view.has_birthdays:
+        return tr("Birthday of {name}", name=title.removeprefix(BIRTHDAY_OF))
+    return title
 
 
 def name_for(uid: str) -> str:

@@ -1,7 +1,7 @@
 """Previews of files: thumbnails, pictures that browsers cannot decode, and formatted text.
 
 - `renderer`: runs a child process for each file
-- `forking`, `render_parent`: the prepared process from which the children are forked
+- `render_parent`: the prepared process from which the children are forked
 - `render_child`: the child process, which has no access to files and little memory and time
 - `images`, `texts`, `tables`, `notebooks`: what it does with images, PDF files and text
 - `text_charsets`: how it gets the chosen charset of a text, and reports an uncertain one

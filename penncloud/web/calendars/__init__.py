@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from penncloud.platform.i18n import tr
 from penncloud.services.calendars.subscriptions import subscription_of
-from penncloud.web.calendars import _attendees, _links, _results, _views
+from penncloud.web.calendars import _attendees, _results, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
 from penncloud.web.calendars._listing import EventLists, calendar_path, color_of
-from penncloud.web.calendars._live import CalendarsTopic
-from penncloud.web.calendars._preferences import PreferencePages
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._rooms import mount_rooms
-from penncloud.web.calendars._settings import SettingsPages
+from penncloud.web.calendars._settings import PreferencePages, SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
 from penncloud.web.calendars._tasks import TaskPages
 from penncloud.web.calendars._transfer import TransferPages
 from penncloud.web.calendars._typed import reminder_text
+from penncloud.web.calendars._views import CalendarsTopic
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
@@ -41,7 +40,6 @@ def mount(app: Application, context: WebContext) -> None:
     _views.mount(app, context)
     _results.mount(app, context)
     _attendees.mount(app, context)
-    _links.mount(app, context)
     TaskPages(context).mount(app)
     PreferencePages(context).mount(app)
     EventPages(context).mount(app)

@@ -19,8 +19,7 @@ from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling.availability import OFF, SEARCHED_DAYS, free_starts
 from penncloud.services.calendars.scheduling.participants import address_of, participants
-from penncloud.services.calendars.titles import BUSY
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
+from penncloud.services.calendars.view import BUSY, BusyTimes, CalendarView, Item
 from penncloud.services.formats.addresses import NamedAddress, comparable
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import user_name

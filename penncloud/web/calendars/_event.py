@@ -1,14 +1,15 @@
-"""The page of an event, and what is done there or in the grid: moving, answering and deleting."""
+"""The page of an event, links to it, and what is done there or in the grid: moving, answering, deleting."""
 
 from __future__ import annotations
 
 from datetime import date, datetime, tzinfo
 from typing import Final, get_args
+from urllib.parse import SplitResult, parse_qs, unquote
 from zoneinfo import ZoneInfo
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.editing import Scope
@@ -23,13 +24,20 @@ from penncloud.services.calendars.reader_reminders import offered_choice
 from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.scheduling.proposals import open_proposals
 from penncloud.services.calendars.scheduling.reception import UNPROVEN, Copy
-from penncloud.services.calendars.scheduling.texts import NO_TITLE
-from penncloud.services.calendars.titles import event_title
+from penncloud.services.calendars.scheduling.texts import NO_TITLE, title_of, when
 from penncloud.services.calendars.undo import steps_back
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, NoSuchObject, Shown
+from penncloud.services.calendars.view import (
+    BusyTimes,
+    CalendarView,
+    Item,
+    NoSuchObject,
+    Shown,
+    event_title,
+)
 from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.web.calendars._attendees import guests_of, with_refusals
 from penncloud.web.calendars._listing import (
+    LASTING_PATH,
     event_path,
     is_invitation,
     lasting_path,
@@ -44,6 +52,7 @@ from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.link_previews import LinkPreview
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
@@ -106,6 +115,8 @@ def _elsewhere(start: Time, zone: tzinfo) -> datetime | None:
 
 class EventPages(Pages):
     def mount(self, app: Application) -> None:
+        self._context.link_previews.add("/calendar/", self._preview)
+        app.route(LASTING_PATH, errors=ERRORS)(self.open_link)
         app.route(EVENT_PATH, errors=ERRORS)(self.show)
         for action in (self.move, self.answer, self.proposal, self.reminders, self.delete):
             path = f"/calendar/<key>/{action.__name__}/<path:name>"
@@ -168,6 +179,29 @@ class EventPages(Pages):
             for view, item in zip(views, items, strict=True)
             if item and not item.is_masked
         ]
+
+    async def open_link(self, request: WebRequest) -> bytes:
+        """Follow the address of an event that works for everybody who may see it."""
+        view, item = await self._cloud.calendars.find(request.login.name, request.query.text("uid"))
+        found = _linked_occurrence(item, request.query.text("at", ""))
+        return see_other(request, event_path(view, item.name, found.key if found else ""))
+
+    async def _preview(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
+        calendars, user = self._cloud.calendars, request.login.name
+        query = {name: values[0] for name, values in parse_qs(url.query).items()}
+        match url.path.split("/", 4)[2:]:
+            case ["event"]:
+                _, item = await calendars.find(user, query.get("uid", ""))
+            case [key, "events", name]:
+                item = await (await calendars.open(user, unquote(key))).get(unquote(name))
+            case _:
+                return None
+        found = _linked_occurrence(item, query.get("at", ""))
+        if found is None or item.is_masked or item.content.kind != "VEVENT":
+            return None
+        is_cancelled = found.component.word("STATUS") == "CANCELLED"
+        detail = trc("event", "Canceled") if is_cancelled else when(found, time_zone(request))
+        return LinkPreview("calendar", translate(title_of(found.component)), translate(detail))
 
     async def move(self, request: WebRequest, key: str, name: str) -> bytes:
         """`start` and `end` are on the reader's clock. The end is not included, also for whole days."""
@@ -262,3 +296,8 @@ class EventPages(Pages):
             )
         successors = [await successor_in_place(opened.view, opened.item)]
         return done(request, message, day, steps, url=back, successors=successors)
+
+
+def _linked_occurrence(item: Item, key: str) -> Occurrence | None:
+    """A link to an occurrence that has gone leads to its series. Raises BadObject."""
+    return (item.content.series.repeats and item.content.find(key)) or item.content.find("")

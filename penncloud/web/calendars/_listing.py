@@ -26,8 +26,7 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
-from penncloud.services.calendars.titles import event_title
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, Shown
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, Shown, event_title
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000

@@ -12,8 +12,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant, zone_of
 from penncloud.services.calendars.sharing import LINK_PATH, feed, feed_etag
-from penncloud.services.calendars.titles import event_title
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Shown
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Shown, event_title
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.profiles import find_zone
 from penncloud.web.calendars._dates import date_text

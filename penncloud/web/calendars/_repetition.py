@@ -13,11 +13,14 @@ from attrs import evolve
 
 from penncloud.platform.i18n import Listed, tr, trc, trn
 from penncloud.services.calendars.ical.fields import BadEvent
-from penncloud.services.calendars.ical.month_ends import (
+from penncloud.services.calendars.ical.rules import (
+    WEEKDAYS,
+    Rule,
     month_end_day,
     month_end_parts,
+    parse_rule,
+    rule_text,
 )
-from penncloud.services.calendars.ical.rules import WEEKDAYS, Rule, parse_rule, rule_text
 from penncloud.services.calendars.ical.series import Series
 from penncloud.services.calendars.ical.times import Time, time_text
 from penncloud.web.calendars._dates import date_text, weekday_name

@@ -1,12 +1,21 @@
-"""The views of the calendar: month, week, day, agenda and tasks."""
+"""The views of the calendar (month, week, day, agenda and tasks), and the topic that reloads them."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 
+from attrs import field, frozen
+
 from penncloud.platform.i18n import reader_locale, tr, trc
 from penncloud.platform.i18n.formats import first_weekday
+from penncloud.services.calendars.calendars import FEATURE
+from penncloud.services.calendars.cells import CALENDAR_ROWS, PERSONAL_ROWS
+from penncloud.services.calendars.view import BusyTimes, CalendarView
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.rows import USER_ROWS
 from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._tasks import task_list
 from penncloud.web.calendars._typed import read_day
@@ -14,6 +23,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
+from penncloud.web.core.topics import Batch, Event, Feed
 
 VIEWS: Final = {
     "day": tr("Day"),
@@ -85,3 +95,46 @@ def mount(app: Application, context: WebContext) -> None:
             tasks=tasks,
             nonce=context.environment.entropy(16).hex() if tasks else "",
         )
+
+
+@frozen
+class CalendarsTopic:
+    """Changes in all calendars that the user sees, and in the list of them.
+
+    Its events only tell the page to reload. Their data is {"version": TEXT}.
+    """
+
+    _cloud: Cloud
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        if parameter:
+            return None
+        views = await self._cloud.calendars.of(session.name)
+        return _CalendarsFeed(
+            session.name, await _rows(self._cloud, session.name, views), self._cloud
+        )
+
+
+@frozen
+class _CalendarsFeed:
+    """Each read checks the user's rights. The stamp changes when other rows have to be watched."""
+
+    _user: str
+    rows: tuple[bytes, ...]
+    _cloud: Cloud = field(eq=False)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        views = await self._cloud.calendars.of(self._user)
+        current, rows = version_of(views), await _rows(self._cloud, self._user, views)
+        events = [] if current == cursor else [Event(current, {"version": current})]
+        return Batch(events, stamp="" if rows == self.rows else current)
+
+
+async def _rows(
+    cloud: Cloud, user: str, views: Sequence[CalendarView[BusyTimes]]
+) -> tuple[bytes, ...]:
+    rows = await cloud.grants.rows_of_received(FEATURE, user)
+    rows |= {PERSONAL_ROWS.row(user), *(CALENDAR_ROWS.row(each.owner) for each in views)}
+    # Other owners can be disabled.
+    rows |= {USER_ROWS.row(each.owner) for each in views if not each.is_own}
+    return tuple(sorted(rows))

@@ -7,7 +7,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import parse_address
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.ical.components import Component, Property
-from penncloud.services.calendars.ical.standard_forms import standardize
+from penncloud.services.calendars.ical.value_repairs import standardize
 from penncloud.services.chat.text import _dialect
 from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.vcard import read_card

@@ -12,8 +12,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.children.confinement import missing_mechanisms
 from penncloud.platform.children.fork_client import KILL_S
 from penncloud.platform.children.supervisor import ProcessExit
-from penncloud.services.previews.forking import Forker
-from penncloud.services.previews.renderer import Renderer, RenderingFailed
+from penncloud.services.previews.renderer import Forker, Renderer, RenderingFailed
 from tests.harness.environment import SkippingReactor
 
 

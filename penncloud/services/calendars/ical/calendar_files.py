@@ -41,14 +41,14 @@ from penncloud.services.calendars.ical.objects import (
     UnsupportedComponent,
 )
 from penncloud.services.calendars.ical.series import sequence_of
-from penncloud.services.calendars.ical.standard_forms import standardize
-from penncloud.services.calendars.ical.time_repairs import (
+from penncloud.services.calendars.ical.times import parse_time, time_property
+from penncloud.services.calendars.ical.value_repairs import (
     TIME_NAMES,
     end_after_midnight,
     repair_end,
     repair_values,
+    standardize,
 )
-from penncloud.services.calendars.ical.times import parse_time, time_property
 from penncloud.services.calendars.ical.zone_definitions import used_zones, zone_definition
 from penncloud.services.calendars.ical.zones import Zones
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge

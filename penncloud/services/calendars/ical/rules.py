@@ -44,6 +44,15 @@ _OTHER_PARTS: Final = ("FREQ", "INTERVAL", "COUNT", "UNTIL", "WKST", "BYDAY", "R
 _WEEKDAY: Final = re.compile(r"([+-]?[0-9]{1,2})?(MO|TU|WE|TH|FR|SA|SU)")
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,10}")
 _MAX_CHARACTERS: Final = 4000
+# The parts with which a rule for the 29th, 30th or 31st takes the last day of a shorter month. A plain rule
+# leaves such a month out, and few apps know SKIP (RFC 7529). These rules name their day, so a series whose
+# start has moved to 28 February returns to that day in March.
+_MONTH_ENDS: Final = {
+    ("MONTHLY", 29): {"BYMONTHDAY": "28,29", "BYSETPOS": "-1"},
+    ("MONTHLY", 30): {"BYMONTHDAY": "28,29,30", "BYSETPOS": "-1"},
+    ("MONTHLY", 31): {"BYMONTHDAY": "-1"},
+    ("YEARLY", 29): {"BYMONTH": "2", "BYMONTHDAY": "-1"},
+}
 
 
 class TooManyRepetitions(BadObject):
@@ -219,6 +228,41 @@ def parse_rule(text: str, start: Time) -> Rule:
         raise BadCalendarData(
             tr("the rule “{text}” cannot be used: {error}", text=text[:100], error=error)
         ) from None
+
+
+def month_end_parts(frequency: str, month: int, day: int) -> dict[str, str]:
+    """Return the parts that a rule needs for a day. It needs none if each month or year has that day."""
+    return {} if frequency == "YEARLY" and month != 2 else _MONTH_ENDS.get((frequency, day), {})
+
+
+def month_end_day(rule: Rule) -> int:
+    """Return the day for which a rule has the `month_end_parts`, or 0."""
+    for (frequency, day), parts in _MONTH_ENDS.items():
+        numbers = {name: frozenset(map(int, text.split(","))) for name, text in parts.items()}
+        if (rule.frequency, rule.numbers) == (frequency, numbers) and not rule.weekdays:
+            return day
+    return 0
+
+
+def is_on_one_day(rule: Rule) -> bool:
+    """Return whether a rule chooses no other days than its frequency and start alone would."""
+    plain = parse_rule(f"FREQ={rule.frequency}", rule.start)
+    return (rule.numbers, rule.weekdays) == (plain.numbers, plain.weekdays)
+
+
+def without_gaps(rule: str, start: date) -> str:
+    """Add the `month_end_parts` to a rule that takes its day from its start."""
+    parts = rule_parts(rule)
+    added = month_end_parts(parts.get("FREQ", ""), start.month, start.day)
+    is_plain = not any(name.startswith("BY") for name in parts)
+    return rule_text(parts | added) if added and is_plain else rule
+
+
+def on_day_of(rule: str, start: date) -> str:
+    """Like `without_gaps`, but also replace the parts for another day. Raises BadCalendarData."""
+    if month_end_day(parse_rule(rule, start)):
+        rule = rule_text({x: y for x, y in rule_parts(rule).items() if not x.startswith("BY")})
+    return without_gaps(rule, start)
 
 
 def _checked_parts(text: str) -> dict[str, str]:

@@ -10,15 +10,13 @@ from math import inf
 from attrs import evolve
 
 from penncloud.services.calendars.ical.components import Component, Property
-from penncloud.services.calendars.ical.month_ends import (
-    is_on_one_day,
-    month_end_day,
-    month_end_parts,
-)
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import (
     WEEKDAYS,
     Budget,
+    is_on_one_day,
+    month_end_day,
+    month_end_parts,
     parse_rule,
     rule_parts,
     rule_text,

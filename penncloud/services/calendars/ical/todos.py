@@ -19,12 +19,13 @@ from penncloud.services.calendars.ical.components import (
     Component,
     Property,
 )
-from penncloud.services.calendars.ical.month_ends import (
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.rules import (
+    TooManyRepetitions,
     on_day_of,
+    rule_parts,
     without_gaps,
 )
-from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.ical.rules import TooManyRepetitions, rule_parts
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import (
     Time,
