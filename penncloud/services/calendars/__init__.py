@@ -1,7 +1,7 @@
 """Calendars: events, tasks and journal entries in the format iCalendar.
 
 Enter at `calendars`, which opens a `view` of one calendar with a user's right. `feature` builds the services,
-`cells` declares the rows, and `ical/` has the format. `legacy` completes what version 0.4 has written.
+`cells` declares the rows, and `ical/` has the format. `legacy` handles what earlier releases stored.
 
 One calendar
 - `time_index`, `word_index`, `search`, `busy`: finding events, and busy times

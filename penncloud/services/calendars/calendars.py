@@ -29,17 +29,13 @@ from penncloud.services.calendars.cells import (
     VISITED,
 )
 from penncloud.services.calendars.ical.components import clean_text
-from penncloud.services.calendars.legacy import complete_indexes
-from penncloud.services.calendars.notes_index import (
-    audiences_of_owner,
-)
+from penncloud.services.calendars.legacy import complete_indexes, is_withheld
+from penncloud.services.calendars.notes_index import audiences_of_owner
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
-    FROM_CONTACTS,
     LINK,
     SEPARATOR,
-    SOURCE,
     TITLE,
     BusyTimes,
     CalendarView,
@@ -75,14 +71,6 @@ _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 def busy_item(collection: Collection) -> str:
     """Return the item whose grant shows only the busy times of a calendar."""
     return f"{collection.id}:busy"
-
-
-def is_withheld(collection: Collection, *, is_of_group: bool) -> bool:
-    """Return whether a calendar has birthdays from address books that nobody can open.
-
-    Version 0.4 makes one for a group that inherits contacts.
-    """
-    return is_of_group and collection.properties.get(SOURCE) == FROM_CONTACTS
 
 
 def link_position(owner: str, secret: str) -> str:

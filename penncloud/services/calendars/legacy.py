@@ -1,4 +1,4 @@
-"""Completes the indexes of the calendars that version 0.4 has written to."""
+"""Handles what earlier releases have stored: incomplete indexes, rules of tasks, and birthdays of groups."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ from typing import Final
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import BYTES
+from penncloud.services.calendars.ical import series_changes
+from penncloud.services.calendars.ical.components import PRODUCT
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.rules import without_gaps
+from penncloud.services.calendars.ical.todos import change_rule
 from penncloud.services.calendars.time_index import (
     ANY_DAY,
     BEGUN,
@@ -21,6 +25,7 @@ from penncloud.services.calendars.time_index import (
     index_entries,
     task_entries,
 )
+from penncloud.services.calendars.view import FROM_CONTACTS, SOURCE
 from penncloud.services.collections.collections import (
     BadObject,
     Collection,
@@ -34,6 +39,7 @@ _OBJECTS_AT_ONCE: Final = 20
 
 
 async def complete_indexes(collections: Collections, owner: str) -> None:
+    """Complete the indexes of the calendars that version 0.4 has written to."""
     for collection in await collections.all(owner):
         if collection.count:
             await _add_days(collections, collection)
@@ -92,3 +98,21 @@ async def _add_tasks(collections: Collections, collection: Collection) -> None:
         for some in chunks(found, _OBJECTS_AT_ONCE):
             await add(some)
         await advance(BEGUN, COMPLETE)
+
+
+def with_short_months(content: CalendarObject) -> CalendarObject:
+    """Correct a rule that our form wrote up to release 0.5, which leaves out short months."""
+    first = content.series.first
+    if first is None or content.calendar.text("PRODID") != PRODUCT:
+        return content
+    components = [each.copy() for each in content.components]
+    change_rule(components[content.components.index(first.component)], without_gaps, first.start)
+    return series_changes.rebuilt(content, components)
+
+
+def is_withheld(collection: Collection, *, is_of_group: bool) -> bool:
+    """Return whether a calendar has birthdays from address books that nobody can open.
+
+    Version 0.4 makes one for a group that inherits contacts.
+    """
+    return is_of_group and collection.properties.get(SOURCE) == FROM_CONTACTS

@@ -23,16 +23,11 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Manage, NotAllowed
-from penncloud.services.calendars.calendars import (
-    FEATURE,
-    Calendars,
-    busy_item,
-    is_withheld,
-    link_position,
-)
+from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, link_position
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.legacy import is_withheld
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.view import LINK, REMINDED, SEPARATOR, BusyTimes, CalendarView

@@ -30,6 +30,7 @@ from penncloud.services.calendars.ical.times import (
     time_property,
     time_text,
 )
+from penncloud.services.calendars.legacy import with_short_months
 from penncloud.services.calendars.view import (
     BusyTimes,
     CalendarView,
@@ -150,7 +151,9 @@ class Tasks:
         if is_done == task.is_done or (is_done and key != task.key):
             return task.item
         now = self._environment.now()
-        components = todos.ticked(content, now) if is_done else todos.reopened(content)
+        components = (
+            todos.ticked(with_short_months(content), now) if is_done else todos.reopened(content)
+        )
         return await self._put(view, task, self._stamped(content, components))
 
     async def _put(self, view: CalendarView[Edit], task: Task, content: CalendarObject) -> Item:

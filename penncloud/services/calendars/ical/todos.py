@@ -13,19 +13,9 @@ from itertools import islice
 from math import inf
 
 from penncloud.services.calendars.ical import series_changes
-from penncloud.services.calendars.ical.components import (
-    PRODUCT,
-    BadCalendarData,
-    Component,
-    Property,
-)
+from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.ical.rules import (
-    TooManyRepetitions,
-    on_day_of,
-    rule_parts,
-    without_gaps,
-)
+from penncloud.services.calendars.ical.rules import TooManyRepetitions, on_day_of, rule_parts
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import (
     Time,
@@ -77,7 +67,6 @@ def completed_s(content: CalendarObject) -> float:
 
 def ticked(content: CalendarObject, now: float) -> list[Component]:
     """Return the components after the next occurrence is done."""
-    content = _with_short_months(content)
     coming, series = open_occurrences(content), content.series
     if len(coming) < 2:
         components = [each.copy() for each in content.components]
@@ -116,7 +105,7 @@ def rescheduled(content: CalendarObject, due: Time | None) -> list[Component]:
         moved = _starting_at(content, shown)
         _set_due(moved[0], shown, due, repeats=True)
         if due and wall_clock(due).date() != wall_clock(shown.end).date():
-            _change_rule(moved[0], on_day_of, later(due, shown.start - shown.end))
+            change_rule(moved[0], on_day_of, later(due, shown.start - shown.end))
         result = series_changes.rebuilt(content, moved)
         if due is None or (due_of(result) == due and is_done(result) == is_done(content)):
             return moved
@@ -127,17 +116,7 @@ def rescheduled(content: CalendarObject, due: Time | None) -> list[Component]:
     return components
 
 
-def _with_short_months(content: CalendarObject) -> CalendarObject:
-    """Correct a rule that our form wrote up to release 0.5, which leaves out short months."""
-    first = content.series.first
-    if first is None or content.calendar.text("PRODID") != PRODUCT:
-        return content
-    components = [each.copy() for each in content.components]
-    _change_rule(components[content.components.index(first.component)], without_gaps, first.start)
-    return series_changes.rebuilt(content, components)
-
-
-def _change_rule(task: Component, change: Callable[[str, Time], str], start: Time) -> None:
+def change_rule(task: Component, change: Callable[[str, Time], str], start: Time) -> None:
     rules = task.all("RRULE")
     if len(rules) == 1 and rule_parts(rules[0].value):
         task.set(rules[0]._replace(value=change(rules[0].value, start)))
