@@ -48,6 +48,7 @@ from penncloud.services.collections.collections import (
     BadCollection,
     Collection,
     NoSuchCollection,
+    check_settings,
 )
 from penncloud.services.collections.store import Collections
 from penncloud.services.common import Common
@@ -252,10 +253,7 @@ class Calendars:
 
         def changed(old: dict[str, str] | None) -> dict[str, str]:
             personal = _checked_properties({**(old or {}), **changes})
-            if len(column.encode(personal)) > MAX_PERSONAL_BYTES:
-                raise BadCollection(
-                    tr("the settings can have at most {limit} bytes", limit=MAX_PERSONAL_BYTES)
-                )
+            check_settings(column.encode(personal), MAX_PERSONAL_BYTES)
             return personal
 
         view.personal = await self._personal_row(view.user).update(column, changed) or {}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import uuid
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
 from math import inf
@@ -39,10 +38,7 @@ from penncloud.services.calendars.ical.times import (
     wall_clock,
     zone_of,
 )
-from penncloud.services.calendars.notes_index import (
-    AUDIENCE_KEY,
-    audience_name,
-)
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
 from penncloud.services.calendars.view import (
     FIRST_UID,
     ORGANIZER,
@@ -53,7 +49,7 @@ from penncloud.services.calendars.view import (
     ObjectChanged,
     name_for,
 )
-from penncloud.services.collections.collections import etag_of
+from penncloud.services.collections.collections import etag_of, new_uid
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.store.table import Unavailable
@@ -77,7 +73,7 @@ class Editor:
         """Create an event, or return that with `uid`. Without an end, it lasts a day or an hour."""
         if fields.start is UNSET:
             raise BadEvent(tr("an event needs a start"))
-        uid, now = uid or self._new_uid(), self._common.environment.now()
+        uid, now = uid or new_uid(self._common.environment), self._common.environment.now()
         event = Component("VEVENT", [Property("UID", uid), stamp_property("CREATED", now)])
         start, end = _new_times(fields, None)
         if fields.rule:
@@ -231,13 +227,10 @@ class Editor:
         return rebuilt(content, components)
 
     def _with_new_uid(self, content: CalendarObject, components: list[Component]) -> CalendarObject:
-        uid = self._new_uid()
+        uid = new_uid(self._common.environment)
         for each in components:
             each.set(Property("UID", uid))
         return rebuilt(content, components)
-
-    def _new_uid(self) -> str:
-        return str(uuid.UUID(bytes=self._common.environment.entropy(16), version=4))
 
 
 async def _open(
@@ -345,7 +338,7 @@ async def _split(
     notes[FIRST_UID] = item.notes.get(FIRST_UID, item.uid)
     if AUDIENCE_KEY in item.notes:
         notes[AUDIENCE_KEY] = item.notes[AUDIENCE_KEY]
-    stored = await _inherit(view, name, await _stored_data(view, item.name), notes)
+    stored = await _inherit(view, name, await view.stored().data_of(item.name), notes)
     try:
         await view.put(item.name, earlier, item.etag)
     except Unavailable:
@@ -354,11 +347,6 @@ async def _split(
         await view.delete(name, stored.etag)
         raise
     return await view.put(name, new, stored.etag) if has_attendees else stored
-
-
-async def _stored_data(view: CalendarView[Edit], name: str) -> bytes:
-    """Return an object with the alarms of all users, which must not be shown."""
-    return b"".join(each.data for each in await view.stored().objects([name]))
 
 
 @retry_on_conflict
@@ -388,7 +376,7 @@ async def _move(view: CalendarView[Edit], item: Item, target: CalendarView[Edit]
     """Copy an object and then delete it. Its attendees notice nothing."""
     copy = await _copy(item, target, is_same_owner=target.owner == view.owner)
     if target.owner == view.owner:
-        copy = await _inherit(target, copy.name, await _stored_data(view, item.name), {})
+        copy = await _inherit(target, copy.name, await view.stored().data_of(item.name), {})
     try:
         with suppress(NoSuchObject):
             await view.delete(item.name, item.etag, schedules=False)

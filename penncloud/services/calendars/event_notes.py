@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from attrs import define, field
+from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -54,11 +54,11 @@ def can_add_notes(view: CalendarView[BusyTimes], item: Item) -> bool:
     return view.can_write and is_event and INVITED not in item.notes
 
 
+@frozen
 class EventNotes:
-    def __init__(self, documents: SharedDocuments, editor: Editor, rights: NotesRights) -> None:
-        self._documents = documents
-        self._editor = editor
-        self._rights = rights
+    _documents: SharedDocuments
+    _editor: Editor
+    _rights: NotesRights
 
     async def find(self, item: Item) -> Document | None:
         """Return the notes of an event. One without an attached document takes no read."""

@@ -45,6 +45,7 @@ from penncloud.services.calendars.reader_reminders import (
     key_of,
 )
 from penncloud.services.calendars.scheduling.texts import NO_TITLE, period_of
+from penncloud.services.calendars.scheduling.versions import written
 from penncloud.services.calendars.view import (
     SOURCE,
     BusyTimes,
@@ -172,8 +173,7 @@ class _Search:
     def _alarms(self, item: Item) -> Iterator[tuple[Occurrence, Alarm]]:
         content, series = item.content, item.content.series
         alarms = {id(each): alarms_of(each) for each in content.components}
-        written = [each for each in (series.first, *series.overrides.values()) if each]
-        occurrences = iter(written)
+        occurrences = iter(written(content))
         if series.repeats:
             triggers = [each.trigger for some in alarms.values() for each in some]
             offsets = [each.total_seconds() for each in triggers if isinstance(each, timedelta)]
@@ -183,7 +183,7 @@ class _Search:
                 self.zone,
             )
         # An alarm at a fixed time is due once, and not for each occurrence.
-        for kind, found in ((datetime, written), (timedelta, occurrences)):
+        for kind, found in ((datetime, written(content)), (timedelta, occurrences)):
             for each in found:
                 if _is_wanted(each, self.addresses):
                     own = alarms[id(each.component)]

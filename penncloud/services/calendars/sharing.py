@@ -9,7 +9,6 @@ so its links depend on all managers until one of them saves the link.
 
 from __future__ import annotations
 
-import hashlib
 import hmac
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from typing import Final, Literal
@@ -31,7 +30,7 @@ from penncloud.services.calendars.legacy import is_withheld
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.view import LINK, REMINDED, SEPARATOR, BusyTimes, CalendarView
-from penncloud.services.collections.collections import Collection, NoSuchCollection
+from penncloud.services.collections.collections import Collection, NoSuchCollection, etag_of
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_account, is_valid_name
 from penncloud.services.identity.grants import CannotGrant, has_lost_right, link_maker
@@ -291,12 +290,10 @@ def _grant_items(view: CalendarView[Manage]) -> tuple[str, str]:
 
 def feed_etag(view: CalendarView[BusyTimes]) -> str:
     """Return what changes whenever `feed` does."""
-    return hashlib.sha256(f"{view.collection.id}/{view.token}/{view.title}".encode()).hexdigest()[
-        :32
-    ]
+    return etag_of(f"{view.collection.id}/{view.token}/{view.title}".encode())
 
 
-async def feed(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
+def feed(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
     """Yield the events of a public link as iCalendar, without the addresses of the people in them."""
 
     async def events() -> AsyncIterator[CalendarObject]:
@@ -307,5 +304,4 @@ async def feed(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
                     event.children = []
                 yield item.content
 
-    async for piece in join_objects(events(), view.title):
-        yield piece
+    return join_objects(events(), view.title)

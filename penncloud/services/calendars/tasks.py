@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Sequence
 from datetime import datetime, tzinfo
 from math import inf
@@ -39,7 +38,7 @@ from penncloud.services.calendars.view import (
     ObjectChanged,
     name_for,
 )
-from penncloud.services.collections.collections import BadObject
+from penncloud.services.collections.collections import BadObject, new_uid
 
 MAX_LISTED_TASKS: Final = 500
 
@@ -128,7 +127,7 @@ class Tasks:
         self, view: CalendarView[BusyTimes], fields: TaskFields, uid: str = ""
     ) -> Item:
         """Create a task, or return that with `uid`."""
-        uid = uid or str(uuid.UUID(bytes=self._environment.entropy(16), version=4))
+        uid = uid or new_uid(self._environment)
         created = stamp_property("CREATED", self._environment.now())
         task = Component(
             "VTODO", [Property("UID", uid), created, Property("STATUS", "NEEDS-ACTION")]

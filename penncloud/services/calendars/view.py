@@ -10,7 +10,6 @@ sees only when events take place. It masks what it returns; the stored objects n
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, tzinfo
@@ -187,7 +186,7 @@ def event_title(
 
 def name_for(uid: str) -> str:
     """Return the name for an object that no app has named."""
-    return hashlib.sha256(uid.encode()).hexdigest()[:32] + ".ics"
+    return etag_of(uid.encode()) + ".ics"
 
 
 @define

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
 from attrs import field, frozen
 
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.store.wire.limits import MAX_MUTATIONS
@@ -135,6 +137,10 @@ def etag_of(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:32]
 
 
+def new_uid(environment: Environment) -> str:
+    return str(uuid.UUID(bytes=environment.entropy(16), version=4))
+
+
 def batches(puts: Iterable[Put]) -> Iterator[list[Put]]:
     """Group objects that are new to their collection, so that each group fits into one `change`."""
     batch: list[Put] = []
@@ -150,16 +156,22 @@ def batches(puts: Iterable[Put]) -> Iterator[list[Put]]:
         yield batch
 
 
-def check_size(data: bytes) -> None:
+def check_size(data: bytes, max_bytes: int = MAX_OBJECT_BYTES) -> None:
     """Raises ObjectTooLarge."""
-    if len(data) > MAX_OBJECT_BYTES:
+    if len(data) > max_bytes:
         raise ObjectTooLarge(
             tr(
                 "it has {size} bytes, and the limit is {limit}",
                 size=Number(len(data), has_commas=True),
-                limit=Number(MAX_OBJECT_BYTES, has_commas=True),
+                limit=Number(max_bytes, has_commas=True),
             )
         )
+
+
+def check_settings(encoded: bytes, max_bytes: int = MAX_SETTINGS_BYTES) -> None:
+    """Raises BadCollection."""
+    if len(encoded) > max_bytes:
+        raise BadCollection(tr("the settings can have at most {limit} bytes", limit=max_bytes))
 
 
 def check_put(put: Put) -> None:

@@ -9,19 +9,8 @@ from typing import Final, TypeVar
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.records import (
-    TEXT,
-    ChangeLog,
-    Codec,
-    ReadOnlyRow,
-)
-from penncloud.services.collections.cells import (
-    INDEX,
-    LOG,
-    NAMES,
-    OBJECTS,
-    Header,
-)
+from penncloud.services.base.records import TEXT, ChangeLog, Codec, ReadOnlyRow
+from penncloud.services.collections.cells import INDEX, LOG, NAMES, OBJECTS, Header
 from penncloud.services.collections.collections import (
     Changes,
     Collection,
@@ -49,6 +38,10 @@ class Contents:
         objects, names = OBJECTS.under(self.collection.id), list(filter(is_name, names))
         found = await self._row.get_many([objects[name] for name in names])
         return [_object(name, *x) for name, x in zip(names, found, strict=True) if x]
+
+    async def data_of(self, name: str) -> bytes:
+        """Return the bytes of an object, which are empty if it does not exist."""
+        return b"".join(each.data for each in await self.objects([name]))
 
     async def all_objects(self) -> AsyncIterator[StoredObject]:
         async for page in self._row.pages(OBJECTS.under(self.collection.id)):

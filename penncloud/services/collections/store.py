@@ -25,11 +25,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.records import (
-    Record,
-    Row,
-    RowKind,
-)
+from penncloud.services.base.records import Record, Row, RowKind
 from penncloud.services.collections.cells import (
     APP_PROPERTIES,
     COLLECTIONS,
@@ -44,7 +40,6 @@ from penncloud.services.collections.collections import (
     DEFAULT,
     MAX_COLLECTIONS,
     MAX_NAME_BYTES,
-    MAX_SETTINGS_BYTES,
     TOMBSTONE_DAYS,
     BadCollection,
     Collection,
@@ -55,17 +50,13 @@ from penncloud.services.collections.collections import (
     Put,
     UidTaken,
     check_put,
+    check_settings,
     etag_of,
     is_name,
 )
 from penncloud.services.collections.contents import Contents
 from penncloud.services.identity.quotas import Quotas, add_to_used
-from penncloud.store.table import (
-    Conflict,
-    LimitExceeded,
-    SubOperation,
-    Table,
-)
+from penncloud.store.table import Conflict, LimitExceeded, SubOperation, Table
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 
@@ -270,10 +261,8 @@ class Collections:
         epoch = collection.epoch or self.environment.entropy(6).hex()
         column = COLLECTIONS[collection.name]
         put = column.put(replace(collection, epoch=epoch))
-        if len(put.value) > MAX_SETTINGS_BYTES and not operations:
-            raise BadCollection(
-                tr("the settings can have at most {limit} bytes", limit=MAX_SETTINGS_BYTES)
-            )
+        if not operations:
+            check_settings(put.value)
         row = self._row(collection.owner)
         result = await row.mutate([column.if_version(collection.version), put, *operations])
         return replace(collection, epoch=epoch, version=result.version)
@@ -306,10 +295,7 @@ class AppProperties:
             places = dict(old or {})
             merged = {**places.get(place, {}), **changes}
             places[place] = {name: value for name, value in merged.items() if value is not None}
-            if len(APP_PROPERTIES.encode(places)) > MAX_SETTINGS_BYTES:
-                raise BadCollection(
-                    tr("the settings can have at most {limit} bytes", limit=MAX_SETTINGS_BYTES)
-                )
+            check_settings(APP_PROPERTIES.encode(places))
             return places
 
         await self._row.update(APP_PROPERTIES, changed)

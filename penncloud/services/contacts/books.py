@@ -37,7 +37,7 @@ from penncloud.services.common import Common
 from penncloud.services.contacts.index import SUMMARY, SUMMARY_CODEC, Summary, group_id, put_of
 from penncloud.services.contacts.large_cards import read_fitting
 from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards
-from penncloud.services.contacts.vcard import Card, Line
+from penncloud.services.contacts.vcard import Line
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.profiles import DIRECTORY_ROW
@@ -229,10 +229,6 @@ class AddressBook(Generic[Checked]):
 
     async def refresh(self: AddressBook[Edit]) -> None:
         self.collection = await self._collections.refreshed(self.collection)
-
-    def new_card(self, uid: str = "") -> Card:
-        uid = uid or str(uuid.UUID(bytes=self.environment.entropy(16), version=4))
-        return Card("3.0", [Line("UID", uid)])
 
 
 class AddressBooks:

@@ -18,7 +18,13 @@ from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.collections.cells import with_data
-from penncloud.services.collections.collections import DEFAULT, BadObject, Delete, StoredObject
+from penncloud.services.collections.collections import (
+    DEFAULT,
+    BadObject,
+    Delete,
+    StoredObject,
+    new_uid,
+)
 from penncloud.services.common import Common
 from penncloud.services.contacts.books import BIRTHDAYS, CONTACT_ROWS, AddressBook, AddressBooks
 from penncloud.services.contacts.dates import iso_date
@@ -40,7 +46,7 @@ from penncloud.services.contacts.index import (
     put_of,
 )
 from penncloud.services.contacts.regional import family_name_first, ordered_name
-from penncloud.services.contacts.vcard import Card, read_card
+from penncloud.services.contacts.vcard import Card, Line, read_card
 from penncloud.store.table import Unavailable
 
 UNDO_S: Final = 3600
@@ -105,7 +111,7 @@ class Contacts:
     ) -> Contact:
         """Add a contact, or return that with `uid`. Raises BadObject."""
         book = await self._books.open(user, key)
-        card = book.new_card(uid)
+        card = Card("3.0", [Line("UID", uid or new_uid(book.environment))])
         name = f"{card.text('UID')}.vcf"
         try:
             return await self._save(Contact(book, name, "", card, Fields()), fields, photo)
@@ -131,7 +137,7 @@ class Contacts:
         book, uid = await self._books.open(user, key), contact.card.text("UID")
         if await book.stored().names_of([uid]):
             raise BadObject(tr("“{title}” has this contact already", title=book.shown_title))
-        name = f"{book.new_card().text('UID')}.vcf"
+        name = f"{new_uid(book.environment)}.vcf"
         moved = await self._save(
             Contact(book, name, "", contact.card, contact.fields), contact.fields, None
         )

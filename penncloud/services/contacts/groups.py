@@ -16,7 +16,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import TEXT
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.collections.collections import BadObject, Delete
+from penncloud.services.collections.collections import BadObject, Delete, new_uid
 from penncloud.services.contacts.books import MAX_GROUPS, AddressBook
 from penncloud.services.contacts.fields import (
     bare_uid,
@@ -73,7 +73,7 @@ class CardGroups:
         existing = set(map(group_id, (*self._titles.values(), *categories)))
         for title in wanted:
             if group_id(title) not in existing:
-                own_uid = book.new_card().text("UID")
+                own_uid = new_uid(book.environment)
                 card = with_member(group_card(own_uid, title), uid, is_member=True)
                 await book.put(f"{own_uid}.vcf", card.encode())
 

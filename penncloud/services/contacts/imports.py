@@ -21,7 +21,14 @@ from penncloud.platform.scheduling.long_work import paced, threaded
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.collections.collections import BadObject, Put, batches, check_put, etag_of
+from penncloud.services.collections.collections import (
+    BadObject,
+    Put,
+    batches,
+    check_put,
+    etag_of,
+    new_uid,
+)
 from penncloud.services.contacts import legacy
 from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.csv_reader import NoHeadings, read_table
@@ -136,7 +143,7 @@ async def add_missing(
         # An app can have stored another card under such a name.
         taken = {each.name for each in await book.objects([x.name for x in new.values()])}
         if changes := [
-            evolve(x, name=f"{book.new_card().text('UID')}.vcf") if x.name in taken else x
+            evolve(x, name=f"{new_uid(book.environment)}.vcf") if x.name in taken else x
             for x in new.values()
         ]:
             await book.change(changes, ignores_quota=ignores_quota)

@@ -9,8 +9,8 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.platform.i18n import Number, tr
-from penncloud.services.collections.collections import MAX_OBJECT_BYTES, ObjectTooLarge
+from penncloud.platform.i18n import tr
+from penncloud.services.collections.collections import MAX_OBJECT_BYTES, check_size
 from penncloud.services.contacts.fields import with_photo
 from penncloud.services.contacts.vcard import MAX_LINES, Card, read_card
 from penncloud.services.identity.profiles import BadProfile
@@ -36,14 +36,7 @@ async def read_fitting(renderer: Renderer, user: str, data: bytes, codec: str = 
 
     Raises BadObject, and RenderingFailed or QueueFull if it has to be tried again.
     """
-    if len(data) > MAX_SENT_BYTES:
-        raise ObjectTooLarge(
-            tr(
-                "it has {size} bytes, and the limit is {limit}",
-                size=Number(len(data), has_commas=True),
-                limit=Number(MAX_SENT_BYTES, has_commas=True),
-            )
-        )
+    check_size(data, MAX_SENT_BYTES)
     if len(data) <= MAX_OBJECT_BYTES:
         card = read_card(data, codec)
         keeps_bytes = card.is_clean and card.text("UID")

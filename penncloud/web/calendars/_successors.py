@@ -98,7 +98,7 @@ def _pairs(
 
 def _neighbours(series: Series, occurrence: Occurrence, side: int) -> list[Occurrence]:
     """Return the occurrences that the rules put after (1) or before (-1) one, the nearest first."""
-    origin_s, reach_s = instant(occurrence.recurrence_id or occurrence.start), _SHOWN_DAYS * DAY_S
+    origin_s, reach_s = occurrence.position, _SHOWN_DAYS * DAY_S
     near = *series.between(origin_s - reach_s, origin_s + reach_s), *series.overrides.values()
-    by_distance = {side * (instant(x.recurrence_id or x.start) - origin_s): x for x in near}
+    by_distance = {side * (x.position - origin_s): x for x in near}
     return [by_distance[each] for each in sorted(by_distance) if 0 < each < reach_s]

@@ -9,7 +9,7 @@ from twisted.internet.defer import Deferred, succeed
 from twisted.python.failure import Failure
 
 from penncloud.services.calendars.ical.calendar_files import CalendarFile
-from penncloud.services.calendars.ical.fields import read_fields
+from penncloud.services.calendars.ical.fields import alarms_of, attendees_of
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.time_index import index_entries
 from penncloud.services.calendars.word_index import word_entries
@@ -72,5 +72,8 @@ def _use(content):
     word_entries(content)
     content.times_only().check()
     for each in islice(content.occurrences(*_MAY_2026), 100):
-        read_fields(content, each)
+        attendees_of(each.component)
+        alarms_of(each.component)
+        for name in ("SUMMARY", "LOCATION", "DESCRIPTION"):
+            each.component.text(name)
         assert content.bounds[0] <= each.span()[0] <= each.span()[1] <= content.bounds[1]

@@ -10,7 +10,9 @@ from penncloud.services.calendars.ical.fields import (
     Attendee,
     BadEvent,
     EventFields,
-    read_fields,
+    alarms_of,
+    attendees_of,
+    rule_of,
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import time_text
@@ -46,7 +48,19 @@ class EditingTests(CalendarCase):
             is_private=True,
         )
         content = CalendarObject(item.data)
-        fields = read_fields(content, content.find(""))
+        first, main = content.find(""), content.main
+        fields = EventFields(
+            title=main.text("SUMMARY"),
+            start=first.start,
+            end=first.end,
+            place=main.text("LOCATION"),
+            description=main.text("DESCRIPTION"),
+            rule=rule_of(content),
+            attendees=attendees_of(main),
+            alarms=alarms_of(main),
+            is_private=content.is_private,
+            is_busy=True,
+        )
         self.assertEqual((fields.start, fields.end), (berlin(3, 16), berlin(3, 16, 10)))
         self.assertEqual(fields.place, "Room 1, left; back")
         self.assertEqual(fields.description, "Two\nlines: \\n " + "ü" * 80)

@@ -4,6 +4,7 @@ from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.importing import calendar_titled, import_file
+from penncloud.services.calendars.preferences import opaque_calendars
 from penncloud.services.calendars.scheduling.mailed import MailedEvents
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.undo import steps_back
@@ -147,7 +148,7 @@ class SubscriptionTests(SharingCase):
         )
 
     async def test_others_do_not_see_its_times(self):
-        views = await self.scheduling.availability.calendars_of("ada")
+        views = await opaque_calendars(self.calendars, "ada")
         self.assertEqual([each.key for each in views], ["default"])
 
     async def test_it_is_not_refreshed_for_a_disabled_user(self):

@@ -29,6 +29,7 @@ from penncloud.services.calendars.ical.times import (
     later,
     parse_duration,
     parse_time,
+    read_stamp,
     wall_clock,
     zone_of,
 )
@@ -87,7 +88,9 @@ def alarms_of(component: Component, whose: str = OWNER) -> list[Alarm]:
             else:
                 trigger = wall_clock(parse_time(source.value)).replace(tzinfo=UTC)
             is_from_end = source.parameter("RELATED").upper() == "END"
-            found.append(Alarm(trigger, is_from_end, action == "EMAIL", _acknowledged_s(alarm)))
+            # When the user has dismissed it in an app (RFC 9074, 6).
+            acknowledged_s = read_stamp(alarm, "ACKNOWLEDGED", -inf)
+            found.append(Alarm(trigger, is_from_end, action == "EMAIL", acknowledged_s))
     return found
 
 
@@ -190,11 +193,3 @@ def _set_alarms(component: Component, alarms: list[Component]) -> None:
 def _position(content: CalendarObject, component: Component) -> float | None:
     source = component.get("RECURRENCE-ID")
     return None if source is None else instant(content.zones.time(source))
-
-
-def _acknowledged_s(alarm: Component) -> float:
-    """Return when the user has dismissed an alarm in an app (RFC 9074, 6)."""
-    try:
-        return instant(parse_time(alarm.text("ACKNOWLEDGED")))
-    except BadCalendarData:
-        return -inf

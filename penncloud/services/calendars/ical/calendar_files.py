@@ -21,6 +21,7 @@ from penncloud.platform.i18n import Number, message_of, tr
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
+    TOO_MANY_LINES,
     BadCalendarData,
     Component,
     Property,
@@ -253,9 +254,7 @@ class CalendarFile:
                 )
             )
         if sum(len(each.numbers) - 1 for each in raws) > MAX_LINES:
-            raise ObjectTooLarge(
-                tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
-            )
+            raise ObjectTooLarge(TOO_MANY_LINES)
         return [FileComponent(each, self._codec, self.notes) for each in raws]
 
     def _object(

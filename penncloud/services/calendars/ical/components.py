@@ -20,6 +20,9 @@ from penncloud.services.formats.content_lines import folded, with_escaped_breaks
 
 PRODUCT: Final = "-//PennCloud//Calendar//EN"
 MAX_LINES: Final = 30_000
+TOO_MANY_LINES: Final = tr(
+    "it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True)
+)
 _MAX_DEPTH: Final = 8
 _FOLD: Final = re.compile(rb"\n[ \t]")
 _LINE: Final = re.compile(r'([A-Za-z0-9_.-]++)((?:;(?:"[^"]*+"|[^":;]++)*+)*+):(.*+)', re.S)
@@ -157,9 +160,7 @@ def parse_calendar(data: bytes) -> Component:
     if CONTROLS.search(text):
         raise BadCalendarData(tr("it contains control characters"))
     if text.count("\n") > MAX_LINES:
-        raise BadCalendarData(
-            tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
-        )
+        raise BadCalendarData(TOO_MANY_LINES)
     found = list(_components(text.split("\n")))
     if [each.name for each in found] != ["VCALENDAR"]:
         raise BadCalendarData(tr("it has to be one VCALENDAR"))

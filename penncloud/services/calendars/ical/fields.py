@@ -19,7 +19,6 @@ from penncloud.services.calendars.ical.components import (
 )
 from penncloud.services.calendars.ical.links import Attachment, write_attachments, write_meeting
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, duration_text, parse_duration
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.formats.addresses import BadAddress, comparable, parse_address
@@ -114,23 +113,6 @@ def alarms_of(event: Component) -> list[Alarm]:
 def rule_of(content: CalendarObject) -> str:
     rule = content.main.get("RRULE")
     return rule.value if rule else ""
-
-
-def read_fields(content: CalendarObject, occurrence: Occurrence) -> EventFields:
-    """Return all fields of an occurrence."""
-    event = occurrence.component
-    return EventFields(
-        title=event.text("SUMMARY"),
-        start=occurrence.start,
-        end=occurrence.end,
-        place=event.text("LOCATION"),
-        description=event.text("DESCRIPTION"),
-        rule=rule_of(content),
-        attendees=attendees_of(event),
-        alarms=alarms_of(event),
-        is_private=content.is_private,
-        is_busy=event.word("TRANSP") != "TRANSPARENT",
-    )
 
 
 def write_details(

@@ -8,10 +8,10 @@ from functools import cached_property
 from math import inf
 from typing import Final
 
-from penncloud.platform.i18n import Number, tr
+from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
-    BadCalendarData,
+    TOO_MANY_LINES,
     Component,
     Property,
     new_calendar,
@@ -19,7 +19,7 @@ from penncloud.services.calendars.ical.components import (
     unfold,
 )
 from penncloud.services.calendars.ical.series import Occurrence, Series
-from penncloud.services.calendars.ical.times import instant, parse_time
+from penncloud.services.calendars.ical.times import parse_time, read_stamp
 from penncloud.services.calendars.ical.zone_definitions import add_zones
 from penncloud.services.calendars.ical.zones import Zones
 from penncloud.services.collections.collections import BadObject, ObjectTooLarge, check_size
@@ -48,9 +48,7 @@ class CalendarObject:
         check_size(data)
         # Once it is stored, it has to pass `parse_calendar`, or its whole calendar could not be shown.
         if calendar and data.count(b"\n") > MAX_LINES and unfold(data).count(b"\n") > MAX_LINES:
-            raise ObjectTooLarge(
-                tr("it has more than {limit} lines", limit=Number(MAX_LINES, has_commas=True))
-            )
+            raise ObjectTooLarge(TOO_MANY_LINES)
         self.data = data
         self.calendar = calendar or parse_calendar(data)
         self.components = [each for each in self.calendar.children if each.name in KINDS]
@@ -108,7 +106,8 @@ class CalendarObject:
     def overlaps(self, start_s: float, end_s: float, zone: tzinfo = UTC) -> bool:
         """Return whether it matches a time range of CalDAV (RFC 4791, 9.9)."""
         if self.kind == "VTODO" and self.find("") is None:
-            created_s, completed_s = self._stamp("CREATED"), self._stamp("COMPLETED")
+            created_s = read_stamp(self.main, "CREATED", None)
+            completed_s = read_stamp(self.main, "COMPLETED", None)
             if completed_s is None:
                 return end_s > (-inf if created_s is None else created_s)
             times = completed_s, completed_s if created_s is None else created_s
@@ -122,9 +121,3 @@ class CalendarObject:
             kept = [each for each in component.properties if each.name in _TIMES]
             calendar.children.append(Component(self.kind, [*kept, Property("SUMMARY", BUSY_TITLE)]))
         return CalendarObject(calendar.encode(), calendar)
-
-    def _stamp(self, name: str) -> float | None:
-        try:
-            return instant(parse_time(self.main.text(name)))
-        except BadCalendarData:
-            return None

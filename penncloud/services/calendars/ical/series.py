@@ -63,6 +63,16 @@ class Occurrence:
         return "" if self.recurrence_id is None else time_text(self.recurrence_id)
 
     @property
+    def original(self) -> Time:
+        """Its start before an override has moved it."""
+        return self.recurrence_id or self.start
+
+    @property
+    def position(self) -> float:
+        """The `Series.position` of its `original`."""
+        return instant(self.original)
+
+    @property
     def is_all_day(self) -> bool:
         return not isinstance(self.start, datetime)
 
@@ -253,8 +263,7 @@ class Series:
         )
 
     def _counts(self, override: Occurrence) -> bool:
-        original = override.recurrence_id or override.start
-        return not self._is_excluded(original) and instant(original) not in self._left_over
+        return not self._is_excluded(override.original) and override.position not in self._left_over
 
     @cached_property
     def _left_over(self) -> set[float]:

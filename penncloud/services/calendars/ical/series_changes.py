@@ -64,22 +64,22 @@ def as_override(occurrence: Occurrence) -> Component:
     """Return a component for just this occurrence."""
     event = occurrence.component.copy()
     event.remove("RRULE", "RDATE", "EXRULE", "EXDATE")
-    event.set(time_property("RECURRENCE-ID", occurrence.recurrence_id or occurrence.start))
+    event.set(time_property("RECURRENCE-ID", occurrence.original))
     set_times(event, occurrence.start, occurrence.end)
     return event
 
 
 def without_override(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
     """Return all but the override of an occurrence. What that says about the following ones stays."""
-    series, position = content.series, _position(occurrence)
+    series, position = content.series, occurrence.position
     kept = [series.master.copy()] if series.master else []
     kept += [each.component.copy() for key, each in series.overrides.items() if key != position]
     if position in series.overrides and series.range_at(position) is series.overrides[position]:
         for each in series.between(-inf, inf):
-            if each.component is occurrence.component and _position(each) > position:
+            if each.component is occurrence.component and each.position > position:
                 kept.append(_as_range(each))
                 break
-            if _position(each) > position and _position(each) not in series.overrides:
+            if each.position > position and each.position not in series.overrides:
                 break
     return kept
 
@@ -87,15 +87,13 @@ def without_override(content: CalendarObject, occurrence: Occurrence) -> list[Co
 def without_occurrence(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
     kept = without_override(content, occurrence)
     if content.series.master is not None:
-        kept[0].properties.append(
-            time_property("EXDATE", occurrence.recurrence_id or occurrence.start)
-        )
+        kept[0].properties.append(time_property("EXDATE", occurrence.original))
     return kept
 
 
 def before(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
     """Return the series up to an occurrence, without it."""
-    series, position = content.series, _position(occurrence)
+    series, position = content.series, occurrence.position
     kept = [each.component.copy() for key, each in series.overrides.items() if key < position]
     if series.first is None or instant(series.first.start) >= position:
         return kept
@@ -115,7 +113,7 @@ def before(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
 
 def following(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
     """Return the series from an occurrence on."""
-    series, position = content.series, _position(occurrence)
+    series, position = content.series, occurrence.position
     kept = [each.component.copy() for key, each in series.overrides.items() if key >= position]
     if (first := series.first) is None:
         return kept
@@ -179,18 +177,16 @@ def moved(
         return pairs.get(instant(old)) or later(new_start, shift)
 
     _map_dates(content, master, translate)
-    components, check = [master], CalendarObject.build(_with(content, [master])).series
-    wanted = {
-        check.position(translate(x.recurrence_id or x.start)) for x in series.overrides.values()
-    }
+    components, check = [master], rebuilt(content, [master]).series
+    wanted = {check.position(translate(x.original)) for x in series.overrides.values()}
     given = wanted if rule is None else check.given_among(wanted)
     for position, override in series.overrides.items():
-        old = override.recurrence_id or override.start
+        old = override.original
         event, new = override.component.copy(), translate(old)
         if check.position(new) in given:
             scope = (event.get("RECURRENCE-ID") or Property("", "")).parameter("RANGE")
             event.set(time_property("RECURRENCE-ID", new).with_parameters(range=scope))
-            if position == _position(occurrence):
+            if position == occurrence.position:
                 set_times(event, start, end)
             elif (override.start, override.end - override.start) == (old, first.end - first.start):
                 set_times(event, new, later(new, length))
@@ -200,16 +196,9 @@ def moved(
 
 def rebuilt(content: CalendarObject, components: list[Component]) -> CalendarObject:
     """Return an object with other components. Raises BadObject."""
-    return CalendarObject.build(_with(content, components))
-
-
-def _with(content: CalendarObject, components: list[Component]) -> Component:
     others = [each for each in content.calendar.children if each.name != content.kind]
-    return Component("VCALENDAR", list(content.calendar.properties), others + components)
-
-
-def _position(occurrence: Occurrence) -> float:
-    return instant(occurrence.recurrence_id or occurrence.start)
+    calendar = Component("VCALENDAR", list(content.calendar.properties), others + components)
+    return CalendarObject.build(calendar)
 
 
 def _as_range(occurrence: Occurrence) -> Component:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, TypeVar
 
 from penncloud.platform.i18n import tr
-from penncloud.services.calendars.ical.components import BadCalendarData, Property
+from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
 
 # A whole day, a `datetime` in a zone, or a floating one, which is the same on the clock in every zone.
 Time: TypeAlias = date
+_T = TypeVar("_T")
 
 DAY_S: Final = 86_400
 # Times are kept within these, which leaves room to convert them to any zone.
@@ -108,6 +109,14 @@ def time_property(name: str, value: Time) -> Property:
 def stamp_property(name: str, unix_s: float) -> Property:
     """Return a property in UTC, such as DTSTAMP."""
     return Property(name, _digits(clock_in_utc(unix_s)) + "Z")
+
+
+def read_stamp(component: Component, name: str, default: _T) -> float | _T:
+    """Return a property such as DTSTAMP in Unix seconds, or `default` if it is missing or invalid."""
+    try:
+        return instant(parse_time(component.text(name)))
+    except BadCalendarData:
+        return default
 
 
 def _digits(value: Time) -> str:

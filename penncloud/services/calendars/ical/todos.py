@@ -36,7 +36,7 @@ def open_occurrences(content: CalendarObject) -> list[Occurrence]:
         with suppress(TooManyRepetitions):
             # The overrides come first, and then the others in order.
             found += islice(content.occurrences(-inf, inf), len(series.overrides) + 2)
-    return sorted((x for x in found if not _is_closed(x.component)), key=_position)[:2]
+    return sorted((x for x in found if not _is_closed(x.component)), key=lambda x: x.position)[:2]
 
 
 def is_done(content: CalendarObject) -> bool:
@@ -76,7 +76,7 @@ def ticked(content: CalendarObject, now: float) -> list[Component]:
     else:
         components, closed = _starting_at(content, coming[1]), []
         components[0].remove("PERCENT-COMPLETE")
-        _shift_alarms(components[0], _position(coming[1]) - _position(coming[0]))
+        _shift_alarms(components[0], coming[1].position - coming[0].position)
     for task in [each for each in components if each in closed]:
         task.set(Property("STATUS", "COMPLETED"))
         task.set(stamp_property("COMPLETED", now))
@@ -144,10 +144,6 @@ def _is_closed(task: Component) -> bool:
 def _reopen(task: Component) -> None:
     task.set(Property("STATUS", "NEEDS-ACTION"))
     task.remove("COMPLETED", "PERCENT-COMPLETE")
-
-
-def _position(occurrence: Occurrence) -> float:
-    return instant(occurrence.recurrence_id or occurrence.start)
 
 
 def _starting_at(content: CalendarObject, occurrence: Occurrence) -> list[Component]:

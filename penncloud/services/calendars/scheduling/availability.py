@@ -58,7 +58,8 @@ class Availability:
             views, own = [await self._addresses.rooms.calendar(route.room.name)], []
         elif route.user:
             person = await self._people.get(route.user)
-            views, own = await self.calendars_of(route.user), [self._addresses.main(route.user)]
+            views = await opaque_calendars(self._calendars, route.user)
+            own = [self._addresses.main(route.user)]
             zone = person.zone if person.time_zone else zone
             if with_time_off and person.time_zone and route.user != user:
                 hours = await preferences_of(self._calendars, route.user)
@@ -68,10 +69,6 @@ class Availability:
         return off + await busy_times(
             views, start_s, end_s, zone, [*own, address], without_uid=without_uid
         )
-
-    async def calendars_of(self, user: str) -> list[CalendarView[BusyTimes]]:
-        """Return the calendars whose events make a user busy."""
-        return await opaque_calendars(self._calendars, user)
 
 
 def free_starts(

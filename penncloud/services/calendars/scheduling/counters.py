@@ -16,8 +16,8 @@ from penncloud.services.calendars.ical.series import Occurrence, sequence_of
 from penncloud.services.calendars.ical.times import Time, later, time_text, wall_clock, zone_of
 from penncloud.services.calendars.scheduling.incoming import replying_attendee
 from penncloud.services.calendars.scheduling.participants import (
-    COMMENT,
     answer_of,
+    comment_of,
     find_attendee,
 )
 from penncloud.services.calendars.scheduling.versions import (
@@ -31,7 +31,6 @@ from penncloud.services.collections.collections import etag_of
 
 MAX_PROPOSALS: Final = 20
 _NOTE: Final = "proposals"  # a key of `Item.notes`
-_MAX_COMMENT_CHARACTERS: Final = 300
 
 # `unconfirmed`: it is only in a mail, whose sender may be forged.
 State = Literal["open", "unconfirmed", "accepted", "declined", "outdated"]
@@ -65,7 +64,6 @@ def read_proposals(stored: CalendarObject, message: CalendarObject, sender: str)
         found = counterpart(stored, asked.recurrence_id if stored.series.repeats else None)
         line = find_attendee(event, [address])
         if found and line and find_attendee(found.component, [address]):
-            comment = line.parameter(COMMENT) or event.text("COMMENT")
             proposal = Proposal(
                 address,
                 found.key,
@@ -73,7 +71,7 @@ def read_proposals(stored: CalendarObject, message: CalendarObject, sender: str)
                 _times(found) if _is_current(stored, found, message, asked) else None,
                 stamp_of(event),
                 answer_of(line),
-                " ".join(comment.split())[:_MAX_COMMENT_CHARACTERS],
+                comment_of(line, event),
             )
             proposals.append(proposal)
     return proposals

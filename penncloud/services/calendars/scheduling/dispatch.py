@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Final, TypeAlias
 
 import msgspec
+from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import NEUTRAL, Wording, as_sentence, speaking, tr, translate, trn
@@ -40,7 +41,7 @@ from penncloud.services.calendars.scheduling.participants import (
     label_of,
     set_attendees,
 )
-from penncloud.services.calendars.scheduling.reception import Copy, Reception, write_copy
+from penncloud.services.calendars.scheduling.reception import Copy, Origin, Reception, write_copy
 from penncloud.services.calendars.scheduling.versions import draft_of, stamp_of, written
 from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
 from penncloud.services.collections.collections import BadObject, NoSuchCollection
@@ -120,16 +121,14 @@ def notification_prefix(uid: str) -> str:
     return f"{FEATURE}/invitation/{_digest(uid)}/"
 
 
+@frozen
 class Dispatch:
     """Every method raises Unavailable."""
 
-    def __init__(
-        self, common: Common, calendars: Calendars, addresses: Addresses, reception: Reception
-    ) -> None:
-        self._common = common
-        self._calendars = calendars
-        self._addresses = addresses
-        self._reception = reception
+    _common: Common
+    _calendars: Calendars
+    _addresses: Addresses
+    _reception: Reception
 
     async def begin(self, owner: str, uid: str) -> None:
         """Deliver what is pending for an event that a request has changed, or start the job if it is much."""
@@ -191,7 +190,7 @@ class Dispatch:
             await pace.step()
             try:
                 effect = await self._reception.receive(
-                    user, message, "local", former=pending.former
+                    user, message, Origin("local", former=pending.former)
                 )
             except (BadObject, QuotaExceeded, NoSuchCollection):
                 problems[address] = tr("the calendar has no space for it")
@@ -245,7 +244,7 @@ class Dispatch:
 
     async def _headline(self, news: News, event: Component) -> str:
         """Name the author by the profile if the event has only an address."""
-        line = event.get("ATTENDEE" if news == "answered" else "ORGANIZER")
+        line = texts.author_of(news, event)
         if line and not line.parameter("CN"):
             user = user_name(address_of(line), self._common.cluster.domains)
             if "@" not in user:
@@ -258,7 +257,7 @@ class Dispatch:
     ) -> dict[str, str]:
         """Return the reasons by the addresses whose mail was refused."""
         event, problems = message.components[0], {}
-        author = event.get("ATTENDEE" if letter.news == "answered" else "ORGANIZER")
+        author = texts.author_of(letter.news, event)
         lines, heading = attendees(event), texts.headline(letter.news, event)[0]
         with speaking(await self._common.locales.default()):  # Users get notifications instead.
             subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"

@@ -27,6 +27,7 @@ from penncloud.services.calendars.scheduling.participants import (
     UNANSWERED,
     address_of,
     answer_of,
+    comment_of,
     find_attendee,
     new_attendee,
     set_attendees,
@@ -48,7 +49,6 @@ from penncloud.services.collections.collections import MAX_OBJECT_BYTES, BadObje
 # What attendees set for themselves, besides alarms.
 _PERSONAL: Final = ("TRANSP", "CATEGORIES", "COLOR", "X-MOZ-LASTACK", "X-MOZ-SNOOZE-TIME")
 _ANSWERS: Final = ("ACCEPTED", "TENTATIVE", "DECLINED", "DELEGATED", UNANSWERED)
-_MAX_COMMENT_CHARACTERS: Final = 300
 _MAX_RANGES: Final = 20
 
 
@@ -154,10 +154,9 @@ def apply_reply(
         known = find_attendee(found.component, [address])
         if not (known or adds_attendee) or _is_for_another_time(message, event, found):
             continue
-        comment = line.parameter(COMMENT) or event.text("COMMENT")
         state = {
             "PARTSTAT": answer_of(line),
-            COMMENT: " ".join(comment.split())[:_MAX_COMMENT_CHARACTERS],
+            COMMENT: comment_of(line, event),
             REPLY_STAMP: stamp_property("DTSTAMP", stamp_of(event)).value,
         }
         if known and not _is_later_reply(state, known):

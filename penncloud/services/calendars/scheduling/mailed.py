@@ -16,12 +16,12 @@ from penncloud.services.calendars.busy import busy_kind
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import Occurrence
-from penncloud.services.calendars.preferences import calendar_for_invitations
+from penncloud.services.calendars.preferences import calendar_for_invitations, opaque_calendars
 from penncloud.services.calendars.scheduling.counters import read_proposals
 from penncloud.services.calendars.scheduling.incoming import method_of, read_message
 from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.scheduling.proposals import ShownProposal, describe
-from penncloud.services.calendars.scheduling.reception import Copy
+from penncloud.services.calendars.scheduling.reception import Copy, Origin
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.scheduling.texts import headline, title_of
 from penncloud.services.calendars.scheduling.versions import (
@@ -95,13 +95,11 @@ class MailedEvents:
         if _is_plain_event(message):
             if await reception.find(user, message.uid) is None:
                 message.calendar.remove("METHOD")
-                view, event = (
-                    await calendar_for_invitations(self._calendars, user),
-                    CalendarObject.build(message.calendar),
-                )
+                view = await calendar_for_invitations(self._calendars, user)
+                event = CalendarObject.build(message.calendar)
                 await view.put(name_for(event.uid), event, "", schedules=False)
             return
-        effect = await reception.receive(user, message, "confirmed", comparable(sender))
+        effect = await reception.receive(user, message, Origin("confirmed", comparable(sender)))
         if effect.is_foreign:
             raise NotAllowed(tr("your calendar has this event with another organizer"))
         if answer and effect.stored and method_of(message) == "REQUEST":
@@ -137,7 +135,7 @@ class MailedEvents:
             return await self._of_counter(message, sender, copy, zone)
         if method == "COUNTER":
             return Review("proposed")
-        effect = await reception.effect(user, message, "confirmed", sender)
+        effect = await reception.effect(user, message, Origin("confirmed", sender))
         copy = effect.stored
         if effect.is_foreign:
             is_own = organizer_of(message) == self._scheduling.addresses.main(user)
@@ -182,7 +180,7 @@ class MailedEvents:
             OtherEvent(
                 title_of(event), x.start_s, x.occurrence.is_all_day, event_url(view, x.item.name)
             )
-            for view in await self._scheduling.availability.calendars_of(user)
+            for view in await opaque_calendars(self._calendars, user)
             for x in await view.occurrences(*asked.span(zone), zone)
             if x.item.uid != uid and busy_kind(event := x.occurrence.component, own)
         ]

@@ -29,6 +29,7 @@ from penncloud.services.calendars.scheduling.versions import (
     draft_of,
     is_cancelled,
     is_moved,
+    organizer_line,
     written,
 )
 
@@ -136,7 +137,7 @@ def messages_to(
     if new is None or not has:
         ended = had[:1] if had and had[0].recurrence_id is None else had
         return [_cancellation(old, ended, stamp_s)] if old and ended else []
-    whole = _request(new, _series_for(new, has), stamp_s)
+    whole = _message("REQUEST", new, _series_for(new, has), stamp_s)
     if old is None or not had:
         return [Message("invited", whole, has[0])]
     master, former = (x[0] if x[0].recurrence_id is None else None for x in (has, had))
@@ -247,7 +248,7 @@ def _single_messages(
         if count <= MAX_SINGLE_MESSAGES and _is_news(before, after):
             count += 1
             if after:
-                content = _request(new, [as_component(after)], stamp_s)
+                content = _message("REQUEST", new, [as_component(after)], stamp_s)
                 yield Message("changed" if before else "invited", content, after)
             elif before:
                 yield _cancellation(old, [before], stamp_s)
@@ -265,10 +266,6 @@ def _series_for(content: CalendarObject, attended: list[Occurrence]) -> list[Com
     return events
 
 
-def _request(source: CalendarObject, events: list[Component], stamp_s: float) -> CalendarObject:
-    return _message("REQUEST", source, events, stamp_s)
-
-
 def _cancellation(source: CalendarObject, ended: list[Occurrence], stamp_s: float) -> Message:
     events = list(map(as_component, ended))
     for event in events:
@@ -280,7 +277,7 @@ def _cancellation(source: CalendarObject, ended: list[Occurrence], stamp_s: floa
 def _message(
     method: str, source: CalendarObject, events: list[Component], stamp_s: float
 ) -> CalendarObject:
-    organizer = next(filter(None, (each.get("ORGANIZER") for each in source.components)))
+    organizer = organizer_line(source)
     for event in events:
         event.set(event.get("ORGANIZER") or organizer)
         event.children = [each for each in event.children if each.name != "VALARM"]

@@ -22,6 +22,7 @@ UNKNOWN: Final = "3.7"
 FAILED: Final = "5.1"
 COMMENT: Final = "X-RESPONSE-COMMENT"  # as Google writes it
 REPLY_STAMP: Final = "RECEIVED-DTSTAMP"  # as Thunderbird writes it
+_MAX_COMMENT_CHARACTERS: Final = 300
 _BOOKKEEPING: Final = (
     "SCHEDULE-AGENT",
     "SCHEDULE-STATUS",
@@ -74,6 +75,11 @@ def label_of(line: Property | None) -> str:
 
 def answer_of(line: Property) -> str:
     return line.parameter("PARTSTAT").upper() or UNANSWERED
+
+
+def comment_of(line: Property, event: Component) -> str:
+    comment = line.parameter(COMMENT) or event.text("COMMENT")
+    return " ".join(comment.split())[:_MAX_COMMENT_CHARACTERS]
 
 
 def is_served(line: Property) -> bool:

@@ -55,11 +55,7 @@ from penncloud.services.calendars.view import (
     NoSuchObject,
     name_for,
 )
-from penncloud.services.collections.collections import (
-    BadObject,
-    NoSuchCollection,
-    etag_of,
-)
+from penncloud.services.collections.collections import BadObject, NoSuchCollection, etag_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CalendarReceiver
 from penncloud.services.formats.addresses import comparable
@@ -81,6 +77,20 @@ MAX_REFRESHED: Final = 30
 
 # `local`: from a calendar of this cloud. The others are mail; `confirmed`: by the recipient.
 Trust = Literal["local", "proven", "unproven", "confirmed"]
+
+
+@frozen
+class Origin:
+    """How a message has arrived.
+
+    sender: the address in the From of its mail. is_named: see `apply_request`.
+    former: the address of an organizer of this cloud from whom that of the message takes over.
+    """
+
+    trust: Trust
+    sender: str = ""
+    former: str = ""
+    is_named: bool = True
 
 
 @frozen
@@ -131,7 +141,7 @@ class Reception(CalendarReceiver):
             )
             if method_of(message) != "COUNTER":
                 trust: Trust = "proven" if is_proven else "unproven"
-                await self.receive(owner, message, trust, sender, is_named=is_named)
+                await self.receive(owner, message, Origin(trust, sender, is_named=is_named))
             elif is_proven and message.kind == "VEVENT":
                 await self._receive_counter(owner, message, sender)
 
@@ -140,24 +150,11 @@ class Reception(CalendarReceiver):
             if not copy.item.is_masked and (copy.view.is_own or ORGANIZER in copy.item.notes):
                 await _record_bounce(copy.view, copy.item.name, set(map(comparable, addresses)))
 
-    async def receive(
-        self,
-        user: str,
-        message: CalendarObject,
-        trust: Trust,
-        sender: str = "",
-        former: str = "",
-        *,
-        is_named: bool = True,
-    ) -> Effect:
-        """Apply a message as far as `trust` allows. Raises BadObject, QuotaExceeded, NoSuchCollection.
-
-        former: the address of an organizer of this cloud from whom that of the message takes over.
-        is_named: see `apply_request`.
-        """
-        effect = await self._apply(user, message, trust, sender, former, is_named=is_named)
+    async def receive(self, user: str, message: CalendarObject, origin: Origin) -> Effect:
+        """Apply a message as far as it is trusted. Raises BadObject, QuotaExceeded, NoSuchCollection."""
+        effect = await self._apply(user, message, origin)
         if effect.result and method_of(message) == "REPLY":
-            address = replying_attendee(message, sender)
+            address = replying_attendee(message, origin.sender)
             await self._refresh_others(user, effect.result, message, address)
         return effect
 
@@ -177,18 +174,9 @@ class Reception(CalendarReceiver):
         for item in await view.get_many([name]):
             await self._refresh_others(view.owner, item.content, message, address)
 
-    async def effect(
-        self,
-        user: str,
-        message: CalendarObject,
-        trust: Trust,
-        sender: str = "",
-        former: str = "",
-        *,
-        is_named: bool = True,
-    ) -> Effect:
+    async def effect(self, user: str, message: CalendarObject, origin: Origin) -> Effect:
         """Return what a message would do, without doing it. Raises BadObject."""
-        method, organizer = method_of(message), organizer_of(message)
+        method, organizer, trust = method_of(message), organizer_of(message), origin.trust
         if message.kind != "VEVENT" or method not in ("REQUEST", "CANCEL", "REPLY"):
             return Effect(None)
         copy = await self.find(user, message.uid, is_organized=method == "REPLY")
@@ -196,7 +184,7 @@ class Reception(CalendarReceiver):
         if method == "REPLY":
             if stored is None or trust == "unproven":
                 return Effect(copy)
-            address, adds = replying_attendee(message, sender), trust == "confirmed"
+            address, adds = replying_attendee(message, origin.sender), trust == "confirmed"
             if trust == "local" and not all(find_attendee(x, [address]) for x in stored.components):
                 # The members of a hidden group make themselves known only by saying that they may come.
                 adds = not has_declined(
@@ -213,7 +201,7 @@ class Reception(CalendarReceiver):
         if (
             not organizer
             or organizer == self._addresses.main(user)
-            or (stored and organizer_of(stored) not in (organizer, former or organizer))
+            or (stored and organizer_of(stored) not in (organizer, origin.former or organizer))
             or (copy and await self._is_organized(user, copy))
         ):
             return Effect(copy, is_foreign=True)
@@ -229,7 +217,7 @@ class Reception(CalendarReceiver):
             return Effect(None)
         message.check()
         result = apply_request(
-            stored, message, own, is_complete=trust == "local", is_named=is_named
+            stored, message, own, is_complete=trust == "local", is_named=origin.is_named
         )
         if result is not None:
             result.check()
@@ -253,22 +241,13 @@ class Reception(CalendarReceiver):
         return [Copy(view, item) for view, item in zip(views, items, strict=True) if item]
 
     @retry_on_conflict
-    async def _apply(
-        self,
-        user: str,
-        message: CalendarObject,
-        trust: Trust,
-        sender: str,
-        former: str,
-        *,
-        is_named: bool,
-    ) -> Effect:
+    async def _apply(self, user: str, message: CalendarObject, origin: Origin) -> Effect:
         # It is read first, so that the write fails if another message has added the event meanwhile.
         default = await calendar_for_invitations(self._calendars, user)
-        effect = await self.effect(user, message, trust, sender, former, is_named=is_named)
+        effect = await self.effect(user, message, origin)
         if (result := effect.result) is None:
             return effect
-        copy = effect.stored
+        copy, trust = effect.stored, origin.trust
         notes = dict(copy.item.notes) if copy else {}
         if copy and method_of(message) == "REPLY":
             # An app that stores its older version would drop a new override.
@@ -303,7 +282,7 @@ class Reception(CalendarReceiver):
             await note_proposal(copy.view, copy.item.name, each)
             if each.replaces and each.answer != UNANSWERED and (found := stored.find(each.key)):
                 answer = reply(stored, [(found, each.answer)], [each.address], each.stamp_s)
-                await self.receive(user, answer, "proven", each.address)
+                await self.receive(user, answer, Origin("proven", each.address))
 
     async def _takes_mail(self, default: CalendarView[Edit]) -> bool:
         if not await self._common.accounts.exists(default.owner):
@@ -387,8 +366,7 @@ async def write_copy(
     *,
     ignores_quota: bool,
 ) -> None:
-    replaced = await view.stored().objects([name])
-    put = view.as_put(name, content, notes, replaced[0].data if replaced else b"")
+    put = view.as_put(name, content, notes, await view.stored().data_of(name))
     if UNTOUCHED in notes:
         put = evolve(put, index={**put.index, f"u/{notes[UNTOUCHED]}": b""})
     await view.write([put], ignores_quota=ignores_quota)

@@ -10,12 +10,12 @@ from typing import Final
 from attrs import evolve
 from twisted.logger import Logger
 
-from penncloud.platform.i18n import Number, tr, wording_of
+from penncloud.platform.i18n import tr, wording_of
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor
-from penncloud.services.calendars.ical.components import MAX_LINES, Component, Property
+from penncloud.services.calendars.ical.components import MAX_LINES, TOO_MANY_LINES, Component
 from penncloud.services.calendars.ical.fields import (
     MAX_ATTENDEES,
     Alarm,
@@ -59,6 +59,7 @@ from penncloud.services.calendars.scheduling.reception import INVITED, TAG, UNPR
 from penncloud.services.calendars.scheduling.rooms import Rooms
 from penncloud.services.calendars.scheduling.versions import (
     draft_of,
+    organizer_line,
     organizer_of,
     own_component,
     with_organizer,
@@ -162,7 +163,7 @@ class Scheduling:
             notes |= twin.notes
         # An undo brings back a version from before the takeover.
         if old and new and organizer_of(new) == notes.get(_FORMER):
-            content = change.new = new = with_organizer(new, _organizer_line(old))
+            content = change.new = new = with_organizer(new, organizer_line(old))
         if old and new and organizer_of(old) != organizer_of(new):
             old = None
             notes.pop(INVITED, None)
@@ -370,12 +371,7 @@ class Scheduling:
                 await self._describe(event, routes, before)
                 # A short line with a group becomes hundreds, in each changed occurrence.
                 if (lines := lines + len(event.properties)) > MAX_LINES:
-                    raise ObjectTooLarge(
-                        tr(
-                            "it has more than {limit} lines",
-                            limit=Number(MAX_LINES, has_commas=True),
-                        )
-                    )
+                    raise ObjectTooLarge(TOO_MANY_LINES)
         if draft:
             added = [routes[address] for address in listed if address not in before]
             _check_number(self._unlisted_members(draft, added) - {host})
@@ -419,7 +415,7 @@ class Scheduling:
         own = await self.addresses.own(view.owner, old, draft)
         if old and draft:
             outgoing.revise_as_attendee(old, draft, own)
-        line = _organizer_line(content)
+        line = organizer_line(content)
         is_forced = line.parameter("SCHEDULE-FORCE-SEND").upper() == "REPLY"
         message = outgoing.reply_for(None if is_forced and draft else old, draft, own, stamp_s)
         # Deleting spam must not tell its sender that the address exists.
@@ -452,10 +448,6 @@ def _check_number(guests: Collection[str]) -> None:
 
 def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
     return content if content and content.kind == "VEVENT" and organizer_of(content) else None
-
-
-def _organizer_line(content: CalendarObject) -> Property:
-    return next(filter(None, (each.get("ORGANIZER") for each in content.components)))
 
 
 def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[str]:

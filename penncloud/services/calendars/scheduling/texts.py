@@ -7,7 +7,7 @@ from typing import Final
 
 from penncloud.platform.i18n import Listed, tr, translate, trc
 from penncloud.services.base.notifications import Period
-from penncloud.services.calendars.ical.components import Component
+from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.links import attachments_of
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, instant, later, zone_of
@@ -56,9 +56,13 @@ def notified_time(start: Time, end: Time, time: str) -> tuple[str, Period | None
     ), period
 
 
+def author_of(news: str, event: Component) -> Property | None:
+    return event.get("ATTENDEE" if news == "answered" else "ORGANIZER")
+
+
 def headline(news: str, event: Component) -> tuple[str, str]:
     """Return a subject and a sentence for the first component of a message."""
-    author = event.get("ATTENDEE" if news == "answered" else "ORGANIZER")
+    author = author_of(news, event)
     name, title = label_of(author), title_of(event)
     match answer_of(author) if news == "answered" and author else news:
         case "invited":

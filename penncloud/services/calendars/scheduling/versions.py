@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
+from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import rule_parts
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
 from penncloud.services.calendars.ical.series_changes import as_override
-from penncloud.services.calendars.ical.times import Time, instant, parse_time
+from penncloud.services.calendars.ical.times import Time, instant, read_stamp
 from penncloud.services.calendars.scheduling.participants import (
     address_of,
     find_attendee,
@@ -28,6 +28,10 @@ def draft_of(content: CalendarObject) -> CalendarObject:
 def organizer_of(content: CalendarObject) -> str:
     lines = (each.get("ORGANIZER") for each in content.components)
     return next(filter(None, map(address_of, lines)), "")
+
+
+def organizer_line(content: CalendarObject) -> Property:
+    return next(filter(None, (each.get("ORGANIZER") for each in content.components)))
 
 
 def with_organizer(content: CalendarObject, organizer: Property) -> CalendarObject:
@@ -82,10 +86,7 @@ def is_cancelled(event: Component) -> bool:
 
 
 def stamp_of(event: Component) -> float:
-    try:
-        return instant(parse_time(event.text("DTSTAMP")))
-    except BadCalendarData:
-        return 0.0
+    return read_stamp(event, "DTSTAMP", 0.0)
 
 
 def revision_of(event: Component) -> tuple[int, float]:
