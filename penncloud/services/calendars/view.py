@@ -166,9 +166,15 @@ class Scheduler(Protocol):
         """Prepare the deletion of a whole calendar."""
 
 
-def event_url(view: CalendarView[BusyTimes], name: str, key: str = "") -> str:
-    """Return the path of the page of an object, or of the occurrence with a key."""
-    path = f"/calendar/{quote(view.key, safe='')}/events/{quote(name, safe='')}"
+def calendar_path(view: CalendarView[BusyTimes]) -> str:
+    return f"/calendar/{quote(view.key, safe='')}"
+
+
+def event_url(
+    view: CalendarView[BusyTimes], name: str, key: str = "", action: str = "events"
+) -> str:
+    """Return the address of an object or of the occurrence with a key, or that of an action on it."""
+    path = f"{calendar_path(view)}/{action}/{quote(name, safe='')}"
     return f"{path}?at={key}" if key else path
 
 

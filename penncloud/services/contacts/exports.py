@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from typing import Final
 
 from penncloud.platform.scheduling.long_work import Pace
@@ -49,7 +49,7 @@ _LISTS: Final = (
 )
 
 
-def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncIterator[bytes]:
+def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncGenerator[bytes, None]:
     """Yield all cards in one of the `VERSIONS`, or as they are stored."""
 
     async def cards() -> AsyncIterator[bytes]:
@@ -59,7 +59,7 @@ def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncIterator[bytes
     return _in_pieces(book, cards())
 
 
-def as_csv(book: AddressBook[Read]) -> AsyncIterator[bytes]:
+def as_csv(book: AddressBook[Read]) -> AsyncGenerator[bytes, None]:
     async def rows() -> AsyncIterator[bytes]:
         numbered = (
             f"{heading} {number + 1} - {part}"
@@ -88,7 +88,9 @@ def _row(fields: Fields, groups: Sequence[str]) -> list[str]:
     return row
 
 
-async def _in_pieces(book: AddressBook[Read], parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _in_pieces(
+    book: AddressBook[Read], parts: AsyncIterator[bytes]
+) -> AsyncGenerator[bytes, None]:
     pace, piece = Pace(book.environment), bytearray()
     async for part in parts:
         piece += part

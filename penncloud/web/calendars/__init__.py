@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from penncloud.platform.i18n import tr
 from penncloud.services.calendars.subscriptions import subscription_of
+from penncloud.services.calendars.view import calendar_path
 from penncloud.web.calendars import _attendees, _results, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
-from penncloud.web.calendars._listing import EventLists, calendar_path, color_of
+from penncloud.web.calendars._listing import EventLists, color_of
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import PreferencePages, SettingsPages

@@ -33,12 +33,12 @@ from penncloud.services.calendars.view import (
     NoSuchObject,
     Shown,
     event_title,
+    event_url,
 )
 from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.web.calendars._attendees import guests_of, with_refusals
 from penncloud.web.calendars._listing import (
     LASTING_PATH,
-    event_path,
     is_invitation,
     lasting_path,
     listed_of,
@@ -48,7 +48,7 @@ from penncloud.web.calendars._listing import (
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._successors import successor_in_place, successors_of_update
-from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of
+from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of, read_choice
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
@@ -77,7 +77,7 @@ class Opened:
         return self.occurrence.component if self.occurrence else self.item.content.main
 
     def path(self, action: str) -> str:
-        return event_path(self.view, self.item.name, self.key, action)
+        return event_url(self.view, self.item.name, self.key, action)
 
     def day(self, zone: tzinfo) -> date | None:
         return local(self.occurrence.start, zone).date() if self.occurrence else None
@@ -100,10 +100,8 @@ async def open_event(context: WebContext, request: WebRequest, key: str, name: s
 
 def read_scope(request: WebRequest) -> Scope:
     scopes: tuple[Scope, ...] = get_args(Scope)
-    for scope in scopes:
-        if request.form().text("scope", "all") == scope:
-            return scope
-    raise WebError(400, tr("Choose this event, the following ones or all."))
+    refusal = tr("Choose this event, the following ones or all.")
+    return read_choice(request.form().text("scope", "all"), scopes, refusal)
 
 
 def _elsewhere(start: Time, zone: tzinfo) -> datetime | None:
@@ -127,9 +125,9 @@ class EventPages(Pages):
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         opened, zone = await open_event(self._context, request, key, name), time_zone(request)
         view, item, occurrence = opened.view, opened.item, opened.occurrence
-        event, listed = item.content.main, None
+        event, listed = opened.component, None
         if occurrence is not None:
-            event, shown = occurrence.component, Shown(item, occurrence, *occurrence.span(zone))
+            shown = Shown(item, occurrence, *occurrence.span(zone))
             listed = listed_of(view, shown, zone, opened.answer)
         meeting = meeting_of(event)
         place, description = without_meeting(
@@ -175,7 +173,7 @@ class EventPages(Pages):
         views = [each for each in seen if each.collection.count and each.key != opened.view.key]
         items = await gather(each.find(opened.item.uid) for each in views)
         return [
-            (view, event_path(view, item.name, opened.key))
+            (view, event_url(view, item.name, opened.key))
             for view, item in zip(views, items, strict=True)
             if item and not item.is_masked
         ]
@@ -184,7 +182,7 @@ class EventPages(Pages):
         """Follow the address of an event that works for everybody who may see it."""
         view, item = await self._cloud.calendars.find(request.login.name, request.query.text("uid"))
         found = _linked_occurrence(item, request.query.text("at", ""))
-        return see_other(request, event_path(view, item.name, found.key if found else ""))
+        return see_other(request, event_url(view, item.name, found.key if found else ""))
 
     async def _preview(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
         calendars, user = self._cloud.calendars, request.login.name
@@ -233,10 +231,8 @@ class EventPages(Pages):
 
     async def answer(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
-        answers: tuple[Answer, ...] = get_args(Answer)
-        answer = next((x for x in answers if x == request.form().text("answer")), None)
-        if answer is None:
-            raise WebError(400, tr("Answer with Yes, Maybe or No."))
+        refusal = tr("Answer with Yes, Maybe or No.")
+        answer = read_choice(request.form().text("answer"), get_args(Answer), refusal)
         at = opened.key if read_scope(request) == "this" else ""
         await self._cloud.scheduling.answer(opened.view, name, answer, at)
         return done(request, tr("Answer sent"), opened.day(time_zone(request)))
@@ -279,10 +275,8 @@ class EventPages(Pages):
             scope=read_scope(request),
             etag=request.form().text("etag"),
         )
-        steps, day = (
-            await steps_back(opened.view, opened.item, None),
-            opened.day(time_zone(request)),
-        )
+        steps = await steps_back(opened.view, opened.item, None)
+        day = opened.day(time_zone(request))
         is_gone = any(not each.etag for each in steps)
         if is_gone and not await self._cloud.scheduling.can_restore(opened.view, opened.item):
             steps = []

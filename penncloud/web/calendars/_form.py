@@ -32,7 +32,7 @@ from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
 from penncloud.web.calendars._successors import successors_of_new, successors_of_update
-from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day
+from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day, read_json
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
@@ -132,7 +132,7 @@ class EventForm(Pages):
         return await self._page(request, typed, typed)
 
     async def create(self, request: WebRequest) -> bytes:
-        opened = Typed.opened(request.form())
+        opened = read_json(request.form(), "opened", Typed)
         typed = opened.edited(request.form())
         try:
             view = await self._cloud.calendars.open(request.login.name, typed.calendar)
@@ -154,7 +154,7 @@ class EventForm(Pages):
         return await self._page(request, typed, typed, event)
 
     async def save(self, request: WebRequest, key: str, name: str) -> bytes:
-        opened = Typed.opened(request.form())
+        opened = read_json(request.form(), "opened", Typed)
         typed = opened.edited(request.form())
         try:
             event = await open_event(self._context, request, key, name)
@@ -264,10 +264,8 @@ class EventForm(Pages):
             if "repetition" in changed and typed.repetition.repeat != KEPT:
                 fields["rule"] = typed.repetition.rule(start, read_day(typed.repetition.until))
         if changed & {"attendees", "rooms"} and (present or typed.attendees or typed.rooms):
-            event, rooms = (
-                old.component if old else Component("VEVENT"),
-                await rooms_by_address(self._context),
-            )
+            event = old.component if old else Component("VEVENT")
+            rooms = await rooms_by_address(self._context)
             fields["attendees"] = await typed_attendees(self._context, typed, event, rooms)
         return EventFields(**fields)
 

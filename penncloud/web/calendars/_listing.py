@@ -26,7 +26,14 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, Shown, event_title
+from penncloud.services.calendars.view import (
+    BusyTimes,
+    CalendarView,
+    Item,
+    Shown,
+    event_title,
+    event_url,
+)
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000
@@ -51,18 +58,6 @@ _STATE_TEXTS: Final = {
     "cancelled": trc("event", "cancelled"),
 }
 _STATES: Final = {"NEEDS-ACTION": "unanswered", "DECLINED": "declined"}
-
-
-def calendar_path(view: CalendarView[BusyTimes]) -> str:
-    return f"/calendar/{quote(view.key, safe='')}"
-
-
-def event_path(
-    view: CalendarView[BusyTimes], name: str, key: str = "", action: str = "events"
-) -> str:
-    """Return the address of an occurrence, or of an action on it."""
-    path = f"{calendar_path(view)}/{action}/{quote(name, safe='')}"
-    return f"{path}?at={key}" if key else path
 
 
 def lasting_path(uid: str, key: str = "") -> str:
@@ -137,7 +132,7 @@ def listed_of(
     item, occurrence, event = shown.item, shown.occurrence, shown.occurrence.component
     start, end = local(occurrence.start, zone), local(occurrence.end, zone)
     key, calendar = occurrence.key, calendar or translate(view.shown_title)
-    url = event_path(view, item.name, key)
+    url = event_url(view, item.name, key)
     state = "cancelled" if event.word("STATUS") == "CANCELLED" else _STATES.get(answer, "")
     meeting = meeting_of(event)
     title = event_title(view, item, event, 200)
@@ -155,7 +150,7 @@ def listed_of(
         "canMove": view.can_write and not item.is_masked and not answer,
         "etag": item.etag,
         "url": url,
-        "moveUrl": event_path(view, item.name, key, "move"),
+        "moveUrl": event_url(view, item.name, key, "move"),
     }
     if not title:
         grid["isUntitled"] = True

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import unicodedata
 from datetime import time
 
 from penncloud.platform.i18n import tr, translate
@@ -14,7 +13,7 @@ from penncloud.services.calendars.view import COLOR, HIDDEN, BusyTimes, Calendar
 from penncloud.services.collections.collections import DEFAULT, BadCollection
 from penncloud.web.calendars._listing import COLORS, color_of
 from penncloud.web.calendars._results import ERRORS, done
-from penncloud.web.calendars._typed import chosen_minutes
+from penncloud.web.calendars._typed import chosen_minutes, read_clock
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
@@ -136,7 +135,6 @@ class PreferencePages(Pages):
 
 def _clock(text: str) -> time:
     try:
-        hour, minute = map(int, unicodedata.normalize("NFKC", text).split(":")[:2])
-        return time(hour, minute)
+        return read_clock(text)
     except (ValueError, OverflowError):
         raise WebError(400, tr("Enter the working hours as times, such as 09:00.")) from None

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final, TypeVar, get_args
-from urllib.parse import quote
+from typing import Final, get_args
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, PublicLink, Share, ShareRight
-from penncloud.services.calendars.view import BusyTimes, CalendarView
+from penncloud.services.calendars.view import calendar_path
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.grants import CannotGrant
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.calendars._typed import read_choice
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
-from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
@@ -31,7 +30,7 @@ _REFUSALS: Final = (
     Refusal(404, "no_such_calendar", NoSuchCollection),
     Refusal(403, "not_allowed", NotAllowed),
 )
-_T = TypeVar("_T")
+_UNKNOWN_RIGHT: Final = tr("Invalid request: unknown right.")
 
 api = Endpoints("calendars")
 
@@ -122,7 +121,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             422,
             done=_DONE.get(request.query.text("done", ""), ""),
             calendar=view,
-            url=_url(view),
+            url=calendar_path(view),
             shares=shares,
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
             link=await sharing.link(view),
@@ -134,39 +133,31 @@ def mount_sharing(app: Application, context: WebContext) -> None:
         view, form = await cloud.calendars.open(request.login.name, key), request.form()
         if removed := form.text("remove", ""):
             await sharing.unshare(view, removed)
-            return see_other(request, f"{_url(view)}/sharing?done=removed")
+            return see_other(request, f"{calendar_path(view)}/sharing?done=removed")
         try:
             names = user_names(form.text("names"), context.cluster.domains)
-            await sharing.share(view, names, _choice(form.text("right"), get_args(ShareRight)))
+            right = read_choice(form.text("right"), get_args(ShareRight), _UNKNOWN_RIGHT)
+            await sharing.share(view, names, right)
         except (CannotGrant, AmbiguousNames) as error:
             return await show(
                 request,
                 key,
                 tr("The calendar is not shared: {reason}.", reason=translate(error).rstrip(".。")),
             )
-        return see_other(request, f"{_url(view)}/sharing?done=shared")
+        return see_other(request, f"{calendar_path(view)}/sharing?done=shared")
 
     @route("/calendar/<key>/link", methods=["POST"])
     async def set_link(request: WebRequest, key: str) -> bytes:
         view, form = await cloud.calendars.open(request.login.name, key), request.form()
-        right = (
-            None if "revoke" in form.fields else _choice(form.text("right"), get_args(LinkRight))
-        )
+        right = None
+        if "revoke" not in form.fields:
+            right = read_choice(form.text("right"), get_args(LinkRight), _UNKNOWN_RIGHT)
         await sharing.set_link(view, right)
-        return see_other(request, f"{_url(view)}/sharing?done={'linked' if right else 'revoked'}")
+        return see_other(
+            request, f"{calendar_path(view)}/sharing?done={'linked' if right else 'revoked'}"
+        )
 
     @route("/calendar/<key>/leave", methods=["POST"])
     async def leave(request: WebRequest, key: str) -> bytes:
         await sharing.leave(await cloud.calendars.open(request.login.name, key))
         return see_other(request, "/calendar")
-
-
-def _url(view: CalendarView[BusyTimes]) -> str:
-    return f"/calendar/{quote(view.key, safe='')}"
-
-
-def _choice(text: str, choices: tuple[_T, ...]) -> _T:
-    for each in choices:
-        if each == text:
-            return each
-    raise WebError(400, tr("Invalid request: unknown right."))

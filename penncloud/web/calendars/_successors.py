@@ -14,8 +14,7 @@ import msgspec
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence, Series
 from penncloud.services.calendars.ical.times import DAY_S, Time, instant
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
-from penncloud.web.calendars._listing import event_path
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, event_url
 
 # The grid of a month has six weeks.
 _SHOWN_DAYS: Final = 42
@@ -35,7 +34,7 @@ async def successor_in_place(view: CalendarView[BusyTimes], old: Item) -> Succes
     """Return the successor for a change that has kept the address of an event, or has deleted it."""
     # It is read again, because the answer of a room has changed it since.
     present = next(iter(await view.get_many([old.name])), None)
-    url = event_path(view, old.name)
+    url = event_url(view, old.name)
     return Successor(url, old.etag, url, present.etag if present else "")
 
 
@@ -60,7 +59,7 @@ async def successors_of_update(
 
     `moved` has an occurrence and its new start, if its neighbours have moved or were split off with it.
     """
-    rest, url = await successor_in_place(view, old), event_path(target, new.name)
+    rest, url = await successor_in_place(view, old), event_url(target, new.name)
     etag = rest.new_etag if url == rest.url else (await successor_in_place(target, new)).new_etag
     if not rest.new_etag:
         rest = Successor(rest.url, old.etag, url, etag)
@@ -69,9 +68,9 @@ async def successors_of_update(
         with suppress(TooManyRepetitions):
             found = [
                 Successor(
-                    event_path(view, old.name, before.key),
+                    event_url(view, old.name, before.key),
                     old.etag,
-                    event_path(target, new.name, after.key),
+                    event_url(target, new.name, after.key),
                     etag,
                 )
                 for before, after in _pairs(old.content.series, new.content.series, *moved)

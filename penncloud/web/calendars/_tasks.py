@@ -17,16 +17,16 @@ from penncloud.services.calendars.ical.times import Time
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, BadTask, Task, TaskFields
 from penncloud.services.calendars.undo import steps_back
-from penncloud.services.calendars.view import BusyTimes, CalendarView, ObjectChanged
+from penncloud.services.calendars.view import BusyTimes, CalendarView, ObjectChanged, event_url
 from penncloud.services.collections.collections import DEFAULT, BadObject
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.web.calendars._listing import color_of, event_path, local
+from penncloud.web.calendars._listing import color_of, local
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of, repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done
-from penncloud.web.calendars._typed import When, in_zone_of, one_line, read_day
+from penncloud.web.calendars._typed import When, in_zone_of, one_line, read_day, read_json
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import sentence
 from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
@@ -96,8 +96,8 @@ async def task_list(
 def _row(task: Task, zone: tzinfo) -> TaskRow:
     view, name = task.view, task.item.name
     return TaskRow(
-        event_path(view, name, action="tasks"),
-        event_path(view, name, action="tick"),
+        event_url(view, name, action="tasks"),
+        event_url(view, name, action="tick"),
         task.key,
         task.title[:200] or NO_TITLE,
         task.component.text("DESCRIPTION")[:200],
@@ -187,10 +187,7 @@ class TaskPages(Pages):
 
     async def save(self, request: WebRequest, key: str, name: str) -> bytes:
         task, typed = await self._open(request, key, name), _TypedTask.read(request.form())
-        try:
-            opened = msgspec.json.decode(request.form().text("opened"), type=_TypedTask)
-        except msgspec.DecodeError:
-            raise WebError(400, tr("The form is damaged. Please open it again.")) from None
+        opened = read_json(request.form(), "opened", _TypedTask)
         try:
             item = await self._tasks.update(
                 task, typed.fields(opened, task.due, time_zone(request))
@@ -230,5 +227,5 @@ class TaskPages(Pages):
             typed=typed,
             opened=opened,
             repetition=repetition_text(task.item.content.series),
-            delete_url=event_path(task.view, task.item.name, action="delete"),
+            delete_url=event_url(task.view, task.item.name, action="delete"),
         )

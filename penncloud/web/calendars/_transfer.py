@@ -32,29 +32,7 @@ class TransferPages(Pages):
         route("/calendar/import")(self.show)
         route("/calendar/<key>/export")(self.export)
 
-    async def show(self, request: WebRequest) -> bytes:
-        return await self._page(request)
-
-    async def import_file(self, request: WebRequest) -> bytes:
-        form, data = request.form_with_file("file")
-        calendars, user, key = self._cloud.calendars, request.login.name, form.text("calendar", "")
-        target = await calendars.open(user, key) if key else None
-        try:
-            report = await import_file(calendars, user, data, target)
-        except (BadImport, NotAllowed) as error:
-            return await self._page(request, sentence(error))
-        except QuotaExceeded as error:
-            problem = tr(
-                "{problem} Import the file again to add the remaining events.",
-                problem=sentence(error),
-            )
-            return await self._page(request, problem)
-        return await self._page(request, report=report)
-
-    async def export(self, request: WebRequest, key: str) -> None:
-        await send_calendar(request, self._cloud.calendars, key)
-
-    async def _page(
+    async def show(
         self, request: WebRequest, problem: str = "", report: ImportReport | None = None
     ) -> bytes:
         views = await self._cloud.calendars.of(request.login.name)
@@ -66,6 +44,25 @@ class TransferPages(Pages):
             report=report,
             max_bytes=MAX_FILE_BYTES,
         )
+
+    async def import_file(self, request: WebRequest) -> bytes:
+        form, data = request.form_with_file("file")
+        calendars, user, key = self._cloud.calendars, request.login.name, form.text("calendar", "")
+        target = await calendars.open(user, key) if key else None
+        try:
+            report = await import_file(calendars, user, data, target)
+        except (BadImport, NotAllowed) as error:
+            return await self.show(request, sentence(error))
+        except QuotaExceeded as error:
+            problem = tr(
+                "{problem} Import the file again to add the remaining events.",
+                problem=sentence(error),
+            )
+            return await self.show(request, problem)
+        return await self.show(request, report=report)
+
+    async def export(self, request: WebRequest, key: str) -> None:
+        await send_calendar(request, self._cloud.calendars, key)
 
 
 def hold_view(

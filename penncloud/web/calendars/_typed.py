@@ -9,7 +9,7 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -35,6 +35,7 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
 
 _YEARS: Final = range(1000, 9990)
+_T = TypeVar("_T")
 
 
 def read_day(text: str) -> date | None:
@@ -44,6 +45,27 @@ def read_day(text: str) -> date | None:
     except ValueError:
         return None
     return day if day.year in _YEARS else None
+
+
+def read_clock(text: str) -> time:
+    """Raises ValueError and OverflowError."""
+    hour, minute = map(int, unicodedata.normalize("NFKC", text).split(":")[:2])
+    return time(hour, minute)
+
+
+def read_choice(text: str, choices: Sequence[_T], refusal: str) -> _T:
+    for each in choices:
+        if each == text:
+            return each
+    raise WebError(400, refusal)
+
+
+def read_json(form: Form, name: str, kind: type[_T]) -> _T:
+    """Return a hidden field, such as the values with which the form was `opened`. Raises WebError."""
+    try:
+        return msgspec.json.decode(form.text(name), type=kind)
+    except msgspec.DecodeError:
+        raise WebError(400, tr("The form is damaged. Please open it again.")) from None
 
 
 class When(msgspec.Struct, frozen=True):
@@ -111,8 +133,7 @@ class When(msgspec.Struct, frozen=True):
 
 def _moment(day: date, clock: str, zone: tzinfo) -> datetime:
     try:
-        hour, minute = map(int, unicodedata.normalize("NFKC", clock).split(":")[:2])
-        moment = datetime.combine(day, time(hour, minute), zone)
+        moment = datetime.combine(day, read_clock(clock), zone)
     except (ValueError, OverflowError):
         raise BadEvent(tr("enter the times of the start and the end, such as 14:30")) from None
     if moment.astimezone(UTC).astimezone(zone).time() != moment.time():
@@ -172,14 +193,6 @@ class Typed(msgspec.Struct, frozen=True):
             meeting=meeting,
         )
 
-    @classmethod
-    def opened(cls, form: Form) -> Typed:
-        """Return the values with which a form was opened. Raises WebError."""
-        try:
-            return msgspec.json.decode(form.text("opened"), type=Typed)
-        except msgspec.DecodeError:
-            raise WebError(400, tr("The form is damaged. Please open it again.")) from None
-
     def edited(self, form: Form) -> Typed:
         """Return the values of a form that was opened with these. That of an invitation has only some."""
         reminders = zip(form.all("reminder"), form.all("reminder_action"), strict=False)
@@ -191,7 +204,9 @@ class Typed(msgspec.Struct, frozen=True):
         )
         if "title" not in form.fields:
             return personal
-        when = When.read(form)
+        when, attachments = When.read(form), self.attachments
+        if "attachments" in form.fields:
+            attachments = read_json(form, "attachments", tuple[Attachment, ...])
         return replace(
             personal,
             when=when,
@@ -202,7 +217,7 @@ class Typed(msgspec.Struct, frozen=True):
             attendees=form.text("attendees", "").strip(),
             rooms=tuple(sorted(set(filter(None, form.all("rooms"))))),
             is_private=bool(form.text("is_private", "")),
-            attachments=_attachments(form) if "attachments" in form.fields else self.attachments,
+            attachments=attachments,
             meeting=form.text("meeting", self.meeting).strip(),
         )
 
@@ -229,13 +244,6 @@ class Typed(msgspec.Struct, frozen=True):
             form.text("count", "") if ends == "after" else plain.count,
             self.repetition.month_day if repeat == self.repetition.repeat else 0,
         )
-
-
-def _attachments(form: Form) -> tuple[Attachment, ...]:
-    try:
-        return msgspec.json.decode(form.text("attachments"), type=tuple[Attachment, ...])
-    except msgspec.DecodeError:
-        raise WebError(400, tr("The form is damaged. Please open it again.")) from None
 
 
 def one_line(text: str) -> str:

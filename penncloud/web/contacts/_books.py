@@ -23,14 +23,23 @@ _VERSIONS: Final = {"vcard3": "3.0", "vcard4": "4.0"}
 
 
 class BookPages(Pages):
-    async def show(self, request: WebRequest) -> bytes:
-        return await self._page(request)
+    async def show(self, request: WebRequest, problem: str = "", **values: Any) -> bytes:
+        return self._context.page(
+            request,
+            "contacts/books.html",
+            problem,
+            books=await self._cloud.address_books.of(request.login.name),
+            default_key=DEFAULT,
+            max_title_chars=MAX_TITLE_CHARS,
+            max_bytes=MAX_IMPORT_BYTES,
+            **{"report": None} | values,
+        )
 
     async def create(self, request: WebRequest) -> bytes:
         try:
             await self._cloud.address_books.create(request.login.name, title=_title(request))
         except BadCollection as error:
-            return await self._page(request, sentence(error))
+            return await self.show(request, sentence(error))
         return see_other(request, "/contacts/books")
 
     async def rename(self, request: WebRequest, key: str) -> bytes:
@@ -55,29 +64,17 @@ class BookPages(Pages):
         try:
             report = await import_contacts(book, data)
         except BadImport as error:
-            return await self._page(request, sentence(error))
+            return await self.show(request, sentence(error))
         except QuotaExceeded as error:
             problem = tr(
                 "{problem} Import the file again to add the remaining contacts.",
                 problem=sentence(error),
             )
-            return await self._page(request, problem)
-        return await self._page(request, report=report, target=book)
+            return await self.show(request, problem)
+        return await self.show(request, report=report, target=book)
 
     async def _open(self, request: WebRequest, key: str) -> AddressBook[Read]:
         return await self._cloud.address_books.open(request.login.name, key)
-
-    async def _page(self, request: WebRequest, problem: str = "", **values: Any) -> bytes:
-        return self._context.page(
-            request,
-            "contacts/books.html",
-            problem,
-            books=await self._cloud.address_books.of(request.login.name),
-            default_key=DEFAULT,
-            max_title_chars=MAX_TITLE_CHARS,
-            max_bytes=MAX_IMPORT_BYTES,
-            **{"report": None} | values,
-        )
 
 
 def set_download(request: WebRequest, title: str, extension: str) -> None:
@@ -92,9 +89,7 @@ async def send_book(request: WebRequest, book: AddressBook[Read], kind: str) -> 
     first = await anext(pieces)  # An early failure gets an ordinary response.
     set_download(request, book.title, "csv" if kind == "csv" else "vcf")
     await request.send(first)
-    async for piece in pieces:
-        await request.send(piece)
-    request.finish()
+    await request.send_all(pieces)
 
 
 def _title(request: WebRequest) -> str:
