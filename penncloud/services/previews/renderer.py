@@ -205,7 +205,7 @@ def _result(child: Child, status: ProcessExit) -> bytes:
 
 
 class Forker:
-    """Starts `render_parent` when it is needed, and keeps its socket. It ends when this process does."""
+    """Starts `render_parent` when it is needed, and keeps its socket. The parent ends with this process."""
 
     def __init__(self, reactor: Any, lifetime_s: float = LIFETIME_S) -> None:
         self._reactor = reactor
