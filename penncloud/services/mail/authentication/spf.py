@@ -58,10 +58,8 @@ class _Policy:
     redirect: str | None
 
 
-class _EvaluationFailed(PennCloudError):
-    def __init__(self, result: Literal["temperror", "permerror"]) -> None:
-        super().__init__(result)
-        self.result: Result = result
+class _PermanentError(PennCloudError):
+    """A policy is invalid, or exceeds a limit."""
 
 
 async def check_sender(dns: DnsClient, client: str, sender: str, helo: str) -> Result:
@@ -70,7 +68,12 @@ async def check_sender(dns: DnsClient, client: str, sender: str, helo: str) -> R
     For the null sender, the domain of the HELO command is checked (RFC 7208, 2.4).
     """
     local, _, domain = (sender or f"postmaster@{helo}").rpartition("@")
-    return await _Evaluation(dns, client, local or "postmaster", domain, helo).run(domain)
+    try:
+        return await _Evaluation(dns, client, local or "postmaster", domain, helo).check(domain)
+    except LookupFailed:
+        return "temperror"
+    except _PermanentError:
+        return "permerror"
 
 
 async def permits_any(dns: DnsClient, domain: str, *, besides_mx: bool = False) -> bool:
@@ -80,8 +83,10 @@ async def permits_any(dns: DnsClient, domain: str, *, besides_mx: bool = False) 
     """
     try:
         policy = await _find_policy(dns, domain)
-    except _EvaluationFailed as error:
-        return error.result == "temperror"
+    except LookupFailed:
+        return True
+    except _PermanentError:
+        return False
     if policy is None:
         return False
     permitted = {each for each in policy.mechanisms if each.result == "pass"}
@@ -91,16 +96,13 @@ async def permits_any(dns: DnsClient, domain: str, *, besides_mx: bool = False) 
 
 
 async def _find_policy(dns: DnsClient, domain: str) -> _Policy | None:
-    """Raises _EvaluationFailed."""
+    """Raises LookupFailed, _PermanentError."""
     if not is_valid_name(domain) or "." not in domain.removesuffix("."):
         return None
-    try:
-        texts = await dns.texts(domain)
-    except LookupFailed as error:
-        raise _EvaluationFailed("temperror") from error
+    texts = await dns.texts(domain)
     records = [text for text in texts if re.match(r"v=spf1(?: |$)", text, re.I)]
     if len(records) > 1:
-        raise _EvaluationFailed("permerror")
+        raise _PermanentError
     return _parse(records[0]) if records else None
 
 
@@ -119,14 +121,8 @@ class _Evaluation:
         self._names: list[str] | None = None
         self._has_no_name = False
 
-    async def run(self, domain: str) -> Result:
-        try:
-            return await self._check(domain)
-        except _EvaluationFailed as error:
-            return error.result
-
-    async def _check(self, domain: str) -> Result:
-        """Evaluate the policy of a domain (`check_host` in the RFC)."""
+    async def check(self, domain: str) -> Result:
+        """Evaluate the policy of a domain (`check_host` in the RFC). Raises LookupFailed, _PermanentError."""
         policy = await _find_policy(self._dns, domain)
         if policy is None:
             return "none"
@@ -136,9 +132,9 @@ class _Evaluation:
         if policy.redirect is None:
             return "neutral"
         self._count_lookup()
-        result = await self._check(await self._expand(policy.redirect, domain))
+        result = await self.check(await self._expand(policy.redirect, domain))
         if result == "none":
-            raise _EvaluationFailed("permerror")
+            raise _PermanentError
         return result
 
     async def _matches(self, mechanism: _Mechanism, domain: str) -> bool:
@@ -150,14 +146,14 @@ class _Evaluation:
         target = await self._expand(mechanism.domain, domain) if mechanism.domain else domain
         match mechanism.name:
             case "include":
-                result = await self._check(target)
+                result = await self.check(target)
                 if result == "none":
-                    raise _EvaluationFailed("permerror")
+                    raise _PermanentError
                 return result == "pass"
             case "exists":
-                addresses = await self._resolve(target, is_ipv6=False)
-                self._count_void(addresses)
-                return bool(addresses)
+                records = await self._dns.ipv4_addresses(target)
+                self._count_void(records)
+                return bool(records)
             case "a":
                 addresses = await self._resolve_client_family(target)
                 self._count_void(addresses)
@@ -171,12 +167,9 @@ class _Evaluation:
                 return bool(_select_name(names, target))
 
     async def _matches_mx(self, domain: str, mechanism: _Mechanism) -> bool:
-        try:
-            servers = await self._dns.mail_servers(domain)
-        except LookupFailed as error:
-            raise _EvaluationFailed("temperror") from error
+        servers = await self._dns.mail_servers(domain)
         if len(servers) > MAX_HOSTS:
-            raise _EvaluationFailed("permerror")
+            raise _PermanentError
         addresses: list[IPv4Address | IPv6Address] = []
         for _, host in servers:
             found = await self._resolve_client_family(host)
@@ -209,28 +202,24 @@ class _Evaluation:
     async def _has(self, name: str) -> bool:
         try:
             return self._client in await self._resolve_client_family(name)
-        except _EvaluationFailed:
+        except LookupFailed:
             return False
 
     async def _resolve_client_family(self, name: str) -> Sequence[IPv4Address | IPv6Address]:
-        return await self._resolve(name, is_ipv6=self._client.version == 6)
-
-    async def _resolve(self, name: str, *, is_ipv6: bool) -> Sequence[IPv4Address | IPv6Address]:
-        try:
-            return await (self._dns.ipv6_addresses if is_ipv6 else self._dns.ipv4_addresses)(name)
-        except LookupFailed as error:
-            raise _EvaluationFailed("temperror") from error
+        if self._client.version == 6:
+            return await self._dns.ipv6_addresses(name)
+        return await self._dns.ipv4_addresses(name)
 
     def _count_lookup(self) -> None:
         self._lookups += 1
         if self._lookups > MAX_LOOKUPS:
-            raise _EvaluationFailed("permerror")
+            raise _PermanentError
 
     def _count_void(self, records: Sequence[object]) -> None:
         """Call this once for a term, with all that it has found: the limit is for terms (RFC 7208, 4.6.4)."""
         self._void_lookups += not records
         if self._void_lookups > MAX_VOID_LOOKUPS:
-            raise _EvaluationFailed("permerror")
+            raise _PermanentError
 
     async def _expand(self, text: str, domain: str) -> str:
         """Expand the macros in a domain (RFC 7208, 7)."""
@@ -267,7 +256,7 @@ class _Evaluation:
 
 
 def _parse(record: str) -> _Policy:
-    """Raises _EvaluationFailed if the policy is not valid."""
+    """Raises _PermanentError if the policy is not valid."""
     mechanisms = []
     modifiers: dict[str, str] = {}
     for term in record.split(" ")[1:]:
@@ -276,7 +265,7 @@ def _parse(record: str) -> _Policy:
             is_known = name in ("redirect", "exp")
             syntax = _DOMAIN_SPEC if is_known else _MACRO_STRING
             if not _is_macro_string(syntax, value) or (is_known and name in modifiers):
-                raise _EvaluationFailed("permerror")
+                raise _PermanentError
             modifiers[name] = value
         elif term:
             mechanisms.append(_parse_mechanism(term))
@@ -286,7 +275,7 @@ def _parse(record: str) -> _Policy:
 def _parse_mechanism(term: str) -> _Mechanism:
     match = _MECHANISM.fullmatch(term)
     if match is None:
-        raise _EvaluationFailed("permerror")
+        raise _PermanentError
     name, argument = match[2].lower(), match[3]
     result = _QUALIFIERS[match[1] or "+"]
     if name == "all" and not argument:
@@ -299,7 +288,7 @@ def _parse_mechanism(term: str) -> _Mechanism:
         argument = parts[1]
         prefixes = int(parts[2] or 32), int(parts[3] or 128)
         if prefixes[0] > 32 or prefixes[1] > 128:
-            raise _EvaluationFailed("permerror")
+            raise _PermanentError
     else:
         prefixes = 32, 128
     is_optional = name in ("a", "mx", "ptr")
@@ -308,7 +297,7 @@ def _parse_mechanism(term: str) -> _Mechanism:
             return _Mechanism(name, result, prefixes=prefixes)
         if argument.startswith(":") and _is_macro_string(_DOMAIN_SPEC, argument[1:]):
             return _Mechanism(name, result, argument[1:], prefixes=prefixes)
-    raise _EvaluationFailed("permerror")
+    raise _PermanentError
 
 
 def _parse_network(name: str, text: str) -> str:
@@ -316,10 +305,10 @@ def _parse_network(name: str, text: str) -> str:
     try:
         network = ip_network(text, strict=False)
     except ValueError as error:
-        raise _EvaluationFailed("permerror") from error
+        raise _PermanentError from error
     has_valid_prefix = not slash or re.fullmatch(r"0|[1-9][0-9]{0,2}", prefix)
     if network.version != int(name[-1]) or not has_valid_prefix or "%" in address:
-        raise _EvaluationFailed("permerror")
+        raise _PermanentError
     return text
 
 
