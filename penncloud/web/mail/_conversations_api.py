@@ -11,6 +11,7 @@ from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.mail.bulk_changes import MAX_SELECTED, BulkChange, Uid
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
 from penncloud.services.mail.mailbox.cells import MAX_UID
+from penncloud.services.mail.mailbox.mailbox import find_status
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
@@ -89,7 +90,7 @@ async def list_conversations(
     found, after = await call.cloud.mail.conversations(mailbox).page(
         folders, folder, before=paging.after, limit=paging.limit
     )
-    last_uid = next(each.last_uid for each in folders if each.folder.id == folder)
+    last_uid = find_status(folders, folder).last_uid
     return Page([_info(each, last_uid) for each in found], after)
 
 

@@ -9,7 +9,6 @@ index. So if the request has made all steps since then, it reads only the thread
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -32,8 +31,14 @@ from penncloud.services.mail.conversations.index import (
     Progress,
 )
 from penncloud.services.mail.conversations.members import thread_uids
-from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, SENT, TRASH, find_folder
-from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage
+from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, SENT, TRASH
+from penncloud.services.mail.mailbox.mailbox import (
+    FolderStatus,
+    Mailbox,
+    MailboxMessage,
+    find_status,
+)
+from penncloud.services.mail.mailbox.uid_arrays import contains
 from penncloud.store.table import StorageFull
 
 GROUPING: Final = JobKind(
@@ -106,8 +111,7 @@ class Conversations:
 
         `folders` are all of `shown_overview`. Raises NoSuchFolder, NotGroupedYet.
         """
-        find_folder([each.folder for each in folders], folder_id)
-        deleted = next(each.unseen_deleted for each in folders if each.folder.id == folder_id)
+        deleted = find_status(folders, folder_id).unseen_deleted
         counted = {each.folder.id for each in folders} - _APART
         if folder_id in _APART:
             counted = {folder_id}
@@ -131,10 +135,10 @@ class Conversations:
         return list(rows.values()), order.threads[limit - 1][1] if order.threads[limit:] else ""
 
     def _unchanged(self, kept: _KeptPage | None, order: OrderPage) -> dict[str, Conversation]:
-        changed = (
-            None if kept is None else self._index.changed_threads(kept.order.version, order.version)
-        )
-        if kept is None or changed is None:
+        if kept is None:
+            return {}
+        changed = self._index.changed_threads(kept.order.version, order.version)
+        if changed is None:
             return {}
         return {thread: row for thread, row in kept.rows.items() if thread not in changed}
 
@@ -169,7 +173,7 @@ class Conversations:
         if part.messages > len(members):
             span = range(uids[0], uids[-1] + 1)
             members = [x async for x in thread_uids(self._mailbox.row, folder_id, thread, span)]
-        return sum(each <= uids[-1] and uids[bisect_left(uids, each)] == each for each in members)
+        return sum(contains(uids, each) for each in members)
 
     async def _current_order(
         self,

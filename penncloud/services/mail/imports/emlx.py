@@ -17,7 +17,7 @@ from attrs import frozen
 
 from penncloud.services.formats.archives import Directory, File
 from penncloud.services.formats.compression import decompress
-from penncloud.services.formats.sources import PIECE_BYTES, Unreadable
+from penncloud.services.formats.sources import Unreadable
 from penncloud.services.mail.imports.source import Content, SourceMessage, failed_message, too_large
 from penncloud.services.mail.message import mime
 
@@ -81,12 +81,12 @@ def read_emlx(
             continue
         body = _read_up_to(source.read(), max_bytes + 1)
         header = _DETACHED.sub(b"", text[start + part.header_start : start + part.start])
-        _write(content, text[at : start + part.header_start] + header)
-        _write(content, body if is_encoded else _encode(body, part.encoding))
+        content.write_text(text[at : start + part.header_start] + header)
+        content.write_text(body if is_encoded else _encode(body, part.encoding))
         at = start + part.end
         if at < len(text) and text[at] not in b"\r\n":
-            _write(content, b"\n")
-    _write(content, text[at:])
+            content.write_text(b"\n")
+    content.write_text(text[at:])
     numbers = {key: int(value) for key, value in _NUMBER.findall(data, end)}
     flags = frozenset(flag for bit, flag in _FLAGS.items() if numbers.get(b"flags", 0) & bit)
     date = numbers.get(b"date-received") or None
@@ -129,8 +129,3 @@ def _read_up_to(pieces: Iterator[bytes], size: int) -> bytes:
     while len(data) < size and (piece := next(pieces, None)) is not None:
         data += piece
     return bytes(data)
-
-
-def _write(content: Content, text: bytes) -> None:
-    for start in range(0, len(text), PIECE_BYTES):
-        content.write_text(text[start : start + PIECE_BYTES])

@@ -304,7 +304,8 @@ def _until_unreadable(
 
 def _token(content_digest: str, target: str | None) -> str:
     """Return the mark of a message in a folder, or the beginning of its marks in all folders."""
-    return f"{content_digest}/{_digest(target) if target else ''}"
+    folder = hashlib.sha256(target.encode()).hexdigest()[:32] if target else ""
+    return f"{content_digest}/{folder}"
 
 
 def _date(message: SourceMessage, head: bytes) -> float | None:
@@ -325,7 +326,3 @@ def _next_batch(messages: Iterator[SourceMessage]) -> list[SourceMessage]:
         if size >= _BATCH_BYTES:
             break
     return batch
-
-
-def _digest(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:32]

@@ -18,7 +18,7 @@ from typing import Final
 from attrs import evolve
 
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.sources import PIECE_BYTES, Skipped, Unreadable
+from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.mail.imports.folder_names import name_within
 from penncloud.services.mail.imports.gmail_labels import LabelReader
 from penncloud.services.mail.imports.mbox_splitter import RawMessage, Splitter, separator_date
@@ -166,8 +166,7 @@ def _content(header: bytes, body: bytes, without: Collection[str], max_bytes: in
             if field[1].decode("latin-1").lower() not in without and not _QUOTE.match(field[0])
         )
     )
-    for start in range(0, len(body), PIECE_BYTES):
-        content.write_text(body[start : start + PIECE_BYTES])
+    content.write_text(body)
     return content
 
 

@@ -65,7 +65,8 @@ class Content:
 
     def write_text(self, data: bytes) -> None:
         """Write data from a text file. Line ends become CRLF, as in mail."""
-        self.write(self._line_ends.convert(data))
+        for start in range(0, len(data), PIECE_BYTES):
+            self.write(self._line_ends.convert(data[start : start + PIECE_BYTES]))
 
     @property
     def digest(self) -> str:

@@ -39,7 +39,7 @@ from penncloud.services.mail.junk.storage import (
 )
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
 from penncloud.services.mail.junk.training import TrainingRequest, marked_as_junk
-from penncloud.services.mail.mailbox.cells import FLAGGED, SEEN, UNDO, Entry
+from penncloud.services.mail.mailbox.cells import ANSWERED, DELETED, FLAGGED, SEEN, UNDO, Entry
 from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SENT, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
@@ -54,8 +54,7 @@ MAX_EXAMPLES: Final = 2500
 MESSAGES_PER_RUN: Final = 2000
 KEPT_S: Final = 86_400.0
 
-_KEPT_FLAGS: Final = frozenset({SEEN, FLAGGED, "\\Answered"})
-_DELETED: Final = "\\Deleted"
+_KEPT_FLAGS: Final = frozenset({SEEN, FLAGGED, ANSWERED})
 _MAX_RECIPIENTS: Final = 50
 # The domain for which SPF or DKIM has passed, in the field Authentication-Results.
 _PASSED: Final = re.compile(r"=pass [\w.]+=([\w.-]+)")
@@ -178,7 +177,7 @@ class Course:
                 await self._read_sent(entry)
                 sent = known.uid
                 continue
-            if _DELETED not in known.flags and _is_filed(entry):
+            if DELETED not in known.flags and _is_filed(entry):
                 if is_junk:
                     await self._learn(entry.id, entry.date, is_junk=True, stated=added)
                 elif entry.junk_reason:
@@ -203,7 +202,7 @@ class Course:
             if not _is_filed(entry):  # else see `_read_new`
                 if entry.date > until or not self._remaining:
                     return
-                is_kept = known.flags & _KEPT_FLAGS and _DELETED not in known.flags
+                is_kept = known.flags & _KEPT_FLAGS and DELETED not in known.flags
                 if is_kept and not marked_as_junk(known.flags):
                     await self._learn(entry.id, entry.date, is_junk=False)
             last[folder_id] = known.uid
@@ -337,9 +336,8 @@ class Course:
         await change_adviser(
             table, mailbox.name, candidate if advises and settings.finds_junk else None
         )
-        if (
-            not await mailbox.row.is_in_use()
-        ):  # The deletion of the owner may have overtaken this run.
+        # The deletion of the owner may have overtaken this run.
+        if not await mailbox.row.is_in_use():
             await JunkFilter(self._common, mailbox).delete()
         elif settings.junk_model != version:
             await change_settings(mailbox, lambda old: replace(old, junk_model=version))

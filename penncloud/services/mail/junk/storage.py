@@ -12,6 +12,7 @@ import msgspec
 import zstandard
 from attrs import frozen
 
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.records import BYTES, Layout, RowKind, json_of, msgpack_of
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.junk.model import Example, Model, Slots
@@ -184,9 +185,8 @@ class Learned:
             yield each.key, each.value
 
     async def delete_lessons(self, digests: Sequence[str]) -> None:
-        deletions = [_EXAMPLES[each].delete() for each in digests]
-        for start in range(0, len(deletions), 200):
-            await self._row.mutate(deletions[start : start + 200])
+        for some in chunks(digests, 200):
+            await self._row.mutate([_EXAMPLES[each].delete() for each in some])
 
     async def delete(self) -> None:
         await self._row.delete_all()

@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.mailbox.cells import SEEN
@@ -77,9 +78,8 @@ class TrainingRequests:
         self, message_ids: Collection[str], *, is_spam: bool, is_undo: bool = False
     ) -> None:
         day, statement = day_of(self._mailbox.row.now()), Statement(is_spam, is_undo)
-        puts = [TRAINING[day, each].put(statement) for each in message_ids]
-        for start in range(0, len(puts), _ADDED_AT_ONCE):
-            await self._mailbox.row.change(puts[start : start + _ADDED_AT_ONCE])
+        for some in chunks(message_ids, _ADDED_AT_ONCE):
+            await self._mailbox.row.change([TRAINING[day, each].put(statement) for each in some])
         await self.hurry()
 
     async def hurry(self) -> None:

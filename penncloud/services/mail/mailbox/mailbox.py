@@ -287,9 +287,7 @@ class Mailbox(Generic[Checked]):
 
     async def folder(self, folder_id: str) -> FolderStatus:
         """Raises NoSuchFolder."""
-        found = await self.folders()
-        folder = find_folder([each.folder for each in found], folder_id)
-        return next(each for each in found if each.folder is folder)
+        return find_status(await self.folders(), folder_id)
 
     async def page(
         self, folder_id: str, *, before: str = "", limit: int = 50
@@ -532,6 +530,12 @@ class Mailbox(Generic[Checked]):
 
 # The type of `MailFeature.mailbox`, which opens the mailbox of an owner for work without a user.
 OpenMailbox = Callable[[str], Mailbox[Manage]]
+
+
+def find_status(folders: Sequence[FolderStatus], folder_id: str) -> FolderStatus:
+    """Raises NoSuchFolder."""
+    folder = find_folder([each.folder for each in folders], folder_id)
+    return next(each for each in folders if each.folder is folder)
 
 
 def _status(folder: Folder, loaded: Loaded, mailbox_version: int) -> FolderStatus:

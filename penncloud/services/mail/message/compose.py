@@ -21,6 +21,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.message.headers import parse_parameters
 from penncloud.services.mail.message.mime import Part
+from penncloud.services.mail.message.transfer_encodings import encode_base64
 
 MAX_SUBJECT_CHARS = 500
 # 57 bytes make a base64 line of 76 columns.
@@ -57,9 +58,9 @@ class Attachment:
             held += piece
             whole = len(held) - len(held) % (_BASE64_BYTES * 100)
             if whole:
-                yield _base64_lines(held[:whole])
+                yield encode_base64(held[:whole])
                 held = held[whole:]
-        yield _base64_lines(held)
+        yield encode_base64(held)
 
 
 @frozen
@@ -301,10 +302,3 @@ def _whole_characters(text: str, at_most: int) -> list[bytes]:
             pieces.append(b"")
         pieces[-1] += encoded
     return pieces
-
-
-def _base64_lines(data: bytes) -> bytes:
-    return b"".join(
-        base64.b64encode(data[at : at + _BASE64_BYTES]) + b"\r\n"
-        for at in range(0, len(data), _BASE64_BYTES)
-    )

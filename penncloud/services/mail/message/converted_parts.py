@@ -5,7 +5,6 @@ That includes texts that contain parts: multiparts with a wrong boundary, and uu
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Iterable
 from itertools import islice
@@ -15,6 +14,7 @@ from urllib.parse import quote
 from penncloud.services.formats.media_types import UNKNOWN
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import decode_text
+from penncloud.services.mail.message.transfer_encodings import encode_base64
 
 # A line that is followed by a MIME field is the delimiter of a multipart.
 _DELIMITER: Final = re.compile(rb"(?mi)^--([ !#-\[\]-~]{1,200}+)\r?\n(?=content-[a-z-]++:)")
@@ -51,8 +51,7 @@ def file_part(data: bytes, name: str, content_type: str = "", content_id: str = 
 
 
 def part(fields: str, content: bytes) -> bytes:
-    encoded = base64.encodebytes(content).replace(b"\n", b"\r\n")
-    return f"{fields}Content-Transfer-Encoding: base64\r\n\r\n".encode() + encoded
+    return f"{fields}Content-Transfer-Encoding: base64\r\n\r\n".encode() + encode_base64(content)
 
 
 def contains_parts(message: bytes, part: mime.Part) -> bool:

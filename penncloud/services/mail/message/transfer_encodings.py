@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import binascii
 import re
 from collections.abc import Iterable, Iterator
@@ -74,6 +75,10 @@ def _lines(message: bytes, start: int, end: int) -> Iterator[bytes]:
         stop = message.find(b"\n", start + _DECODED_AT_ONCE, end) + 1 or end
         yield message[start:stop]
         start = stop
+
+
+def encode_base64(data: bytes) -> bytes:
+    return base64.encodebytes(data).replace(b"\n", b"\r\n")
 
 
 def decode_base64(pieces: Iterable[bytes]) -> Iterator[bytes]:

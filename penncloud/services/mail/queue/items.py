@@ -28,6 +28,7 @@ from typing import Any, Final
 
 import msgspec
 from attrs import define, field
+from msgspec.structs import replace
 from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
@@ -40,7 +41,6 @@ from penncloud.services.mail.storage.tombstones import (
     TOMBSTONE_CELLS,
     TOMBSTONES,
     MessageExpired,
-    delete_old_tombstones,
 )
 from penncloud.store.table import Conflict, SubOperation, Table
 
@@ -169,7 +169,7 @@ _DUE: Final = QUEUE_ROWS.columns(
     "the item's domain. MS is the time of the next attempt; none while on hold",
     key=(hex_digits(12), TEXT),
 )
-_DONE: Final = QUEUE_ROWS.columns(
+DONE: Final = QUEUE_ROWS.columns(
     "done/DAY/ID", json_of(Done), "idempotency mark of a finished item", key=DAY_AND_ID
 )
 
@@ -223,7 +223,7 @@ class Queue:
             ITEMS[item.id].if_missing(),
         ]
         days = days_with_marks(self._environment.now())
-        operations += [_DONE[day, item.id].if_missing() for day in days]
+        operations += [DONE[day, item.id].if_missing() for day in days]
         operations += _puts(item)
         try:
             result = await row.mutate(operations)
@@ -284,7 +284,7 @@ class Queue:
             pause_s = longest_pause_s if item.lease is None else LEASE_S
             if is_ahead(item.created, now) or is_ahead(item.due, now + pause_s):
                 # `created` stays: if this clock is the wrong one, the item would be given up early.
-                changed = msgspec.structs.replace(item, due=now)
+                changed = replace(item, due=now)
                 with contextlib.suppress(Conflict):
                     await row.mutate([found.if_unchanged(), *_unlist(item), *_puts(changed)])
 
@@ -321,19 +321,19 @@ class Queue:
 
     async def keep(self, claimed: Claimed, recipients: list[Recipient]) -> None:
         """Store the remaining recipients and keep the lease. Raises LeaseLost."""
-        rest = msgspec.structs.replace(claimed.item, recipients=recipients)
+        rest = replace(claimed.item, recipients=recipients)
         await self._replace(claimed, self._leased(rest))
 
     async def put_back(self, claimed: Claimed, item: Item) -> None:
         """Store the changed item and release its lease. Raises LeaseLost."""
-        await self._replace(claimed, msgspec.structs.replace(item, lease=None))
+        await self._replace(claimed, replace(item, lease=None))
 
     async def finish(self, claimed: Claimed, successors: Sequence[Item] = ()) -> None:
         """Replace the item by a mark and by `successors`, items of the same submission. Raises LeaseLost."""
         item_id = claimed.item.id
         operations: list[SubOperation] = [
             ITEMS[item_id].delete(),
-            _DONE[day_of(self._environment.now()), item_id].put(Done(claimed.item.message_id)),
+            DONE[day_of(self._environment.now()), item_id].put(Done(claimed.item.message_id)),
         ]
         for number, item in enumerate(successors):
             assert shard_of(item.id) == shard_of(item_id), "a successor belongs to another row"
@@ -346,15 +346,13 @@ class Queue:
         def change(item: Item) -> Item:
             if item.is_held:
                 raise NotChanged(tr("the message is on hold; release it first"))
-            return msgspec.structs.replace(item, due=self._environment.now())
+            return replace(item, due=self._environment.now())
 
         return await self._change_idle(item_id, change)
 
     async def hold(self, item_id: str) -> Item:
         """Schedule no attempts until the item is released. Raises NotChanged."""
-        return await self._change_idle(
-            item_id, lambda item: msgspec.structs.replace(item, is_held=True)
-        )
+        return await self._change_idle(item_id, lambda item: replace(item, is_held=True))
 
     async def release(self, item_id: str) -> Item:
         """Schedule an attempt for an item on hold. Raises NotChanged."""
@@ -362,7 +360,7 @@ class Queue:
         def change(item: Item) -> Item:
             if not item.is_held:
                 raise NotChanged(tr("the message is not on hold"))
-            return msgspec.structs.replace(item, is_held=False, due=self._environment.now())
+            return replace(item, is_held=False, due=self._environment.now())
 
         return await self._change_idle(item_id, change)
 
@@ -370,7 +368,7 @@ class Queue:
         """Stop sending the item. A server notifies the author and removes it. Raises NotChanged."""
 
         def change(item: Item) -> Item:
-            return msgspec.structs.replace(
+            return replace(
                 item,
                 is_held=False,
                 is_deleted=True,
@@ -405,7 +403,7 @@ class Queue:
                 if self._monotonic() < leased_since + LEASE_S:
                     await deferLater(self._environment.reactor, 1.0)
                     continue
-            changed = msgspec.structs.replace(change(item), lease=None)
+            changed = replace(change(item), lease=None)
             with contextlib.suppress(Conflict):
                 await row.mutate([found.if_unchanged(), *_unlist(item), *_puts(changed)])
                 return changed
@@ -428,18 +426,6 @@ class Queue:
     async def put_tombstone(self, item_id: str, message_id: str) -> None:
         """Prevent that this message is queued from now on. `has` tells whether it was queued before."""
         await self.row_of(item_id).mutate([TOMBSTONES[message_id].mark()])
-
-    async def delete_old_tombstones(self, shard: int) -> None:
-        await delete_old_tombstones(self.row(shard), self._environment.now())
-
-    async def expired_marks(self, shard: int) -> AsyncIterator[tuple[Column[Done], str, Done]]:
-        """Yield column, item id and value of the expired marks."""
-        valid = _DONE.under(days_with_marks(self._environment.now())[0])
-        async for mark in self.row(shard).scan(_DONE.to_start_of(valid)):
-            yield mark.column, mark.key[1], mark.value
-
-    async def delete_mark(self, shard: int, column: Column[Done]) -> None:
-        await self.row(shard).delete(column)
 
     def watch(self, shard: int, callback: Any) -> Any:
         """Call `callback` at every change in a shard."""
@@ -492,11 +478,7 @@ class Queue:
         return max(0.0, since + wait_s - self._monotonic())
 
     def _leased(self, item: Item) -> Item:
-        return msgspec.structs.replace(
-            item,
-            lease=self._lease(),
-            due=self._environment.now() + LEASE_S,
-        )
+        return replace(item, lease=self._lease(), due=self._environment.now() + LEASE_S)
 
     def _lease(self) -> Lease:
         return Lease(self.node, self.incarnation)

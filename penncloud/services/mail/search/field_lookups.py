@@ -23,7 +23,6 @@ from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.places import find_uids
 from penncloud.services.mail.search.terms import HAS_MORE
-from penncloud.store.table import Conflict
 
 _INNER_WORD: Final = re.compile(r"(?<=[ -/:-@\[-`{-~])[a-z0-9]+(?=[ -/:-@\[-`{-~])")
 _IN_BRACKETS: Final = re.compile(r"<([!-;=?-~]{1,1000})>")
@@ -59,9 +58,7 @@ async def find_in_field(
     if sum(map(len, numbers)) > _MAX_HITS:
         return None
     ids = await gather(map(index.segments.ids, state.segments, numbers))
-    # If a segment was merged meanwhile, some of its terms may have been missing.
-    if not set(state.segments) <= set((await index.read_state())[1].segments):
-        raise Conflict(0, None)
+    await index.check_not_merged(state)
     distinct = {id_ for each in ids for id_ in each.values()}
     uids = await find_uids(mailbox, folder_id, distinct)
     return FieldHits(uids, [(0, progress.first - 1), (progress.last + 1, MAX_UID)])

@@ -127,6 +127,12 @@ class MailIndex:
         state = stored.value
         return stored.version, state if state and state.format == _FORMAT else IndexState()
 
+    async def check_not_merged(self, state: IndexState) -> None:
+        """Raise Conflict if a segment was merged since `state` was read. A search may have missed terms."""
+        _, present = await self.read_state()
+        if not set(state.segments) <= set(present.segments):
+            raise Conflict(0, None)
+
     async def snapshot(self) -> Snapshot:
         return Snapshot(*await self.read_state(), await self._mailbox.folders())
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
+from attrs import frozen
+
 from penncloud.platform.i18n import Listed, reader_locale, tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.search_results import Found, Result, ResultKind
@@ -37,11 +39,11 @@ _INTERRUPTED: Final = tr(
 )
 
 
+@frozen
 class MailResults:
-    def __init__(self, common: Common, addresses: LocalAddresses, shared: SharedMailboxes) -> None:
-        self._common = common
-        self._addresses = addresses
-        self._shared = shared
+    _common: Common
+    _addresses: LocalAddresses
+    _shared: SharedMailboxes
 
     async def find(self, user: str, query: SearchQuery, limit: int, after: str) -> Found:
         """Return the newest matching messages of all mailboxes. Raises BadQuery."""

@@ -145,10 +145,7 @@ class MailSearch:
                     if page.next is not None:
                         break
         await self._examine(batch, page)
-        # If a segment was merged meanwhile, some of its terms may have been missing.
-        _, new_state = await self._index.read_state()
-        if not set(state.segments) <= set(new_state.segments):
-            raise Conflict(0, None)
+        await self._index.check_not_merged(state)
         is_interrupted = page.next is not None and len(page.messages) < limit
         return SearchResult(page.messages, page.next, is_complete, is_interrupted)
 

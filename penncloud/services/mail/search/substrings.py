@@ -26,7 +26,6 @@ from penncloud.services.base.text_index.words import MAX_PART_CHARS, searched_wo
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.terms import HAS_MORE
-from penncloud.store.table import Conflict
 
 # Words of one text that are looked up. Reading the messages tells the rest.
 _MAX_WORDS: Final = 8
@@ -81,10 +80,7 @@ async def find_texts(
         return None
     matches = {text: Matches(set(), set()) for text in words}
     await gather(_find(index, environment, each, words, matches) for each in state.segments)
-    # If a segment was merged meanwhile, some of its terms may have been missing.
-    _, new_state = await index.read_state()
-    if not set(state.segments) <= set(new_state.segments):
-        raise Conflict(0, None)
+    await index.check_not_merged(state)
     return IndexedMessages(progress.first, progress.last, matches)
 
 

@@ -11,30 +11,14 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import message_of, speaking, translate
 from penncloud.services.cooperation import Post
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, parse_address
-from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.rows import Group
-from penncloud.services.mail.addresses.destinations import Author, MembersOnly
+from penncloud.services.mail.addresses.destinations import Author
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.message.compose import BadHeader, OutgoingMessage, compose
-from penncloud.services.mail.sending.outbox import (
-    MailboxesFull,
-    Outbox,
-    Submission,
-    TooLarge,
-    UnknownRecipients,
-)
-from penncloud.services.mail.sending_limits import TooManyRecipients
+from penncloud.services.mail.sending.outbox import Outbox, Submission
+from penncloud.services.mail.sending.sending import REFUSALS
 
-_REFUSALS: Final = (
-    BadAddress,
-    BadHeader,
-    MailboxesFull,
-    MembersOnly,
-    QuotaExceeded,
-    TooLarge,
-    TooManyRecipients,
-    UnknownRecipients,
-)
+_REFUSALS: Final = (BadAddress, BadHeader, *REFUSALS)
 
 
 @frozen

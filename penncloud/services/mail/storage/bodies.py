@@ -242,30 +242,28 @@ class BodyWriter:
         except UploadExpired as error:
             raise MessageExpired from error
 
-    async def finish(self, references: Sequence[str], prefix: bytes = b"") -> Body:
+    async def finish(self, references: Sequence[str], prefix: bytes = b"") -> None:
         """Store the body with its references. Raises MessageExpired, Unavailable.
 
         `prefix` is put before the data that was written, for header fields that depend on the content.
         """
         self.size += len(prefix)
         try:
-            return await self._finish(references, prefix)
+            await self._finish(references, prefix)
         except (Conflict, UploadExpired) as error:
             raise MessageExpired from error
 
-    async def _finish(self, references: Sequence[str], prefix: bytes) -> Body:
+    async def _finish(self, references: Sequence[str], prefix: bytes) -> None:
         puts = [_HOLDERS[each].mark() for each in references]
         first, rest = puts[:REFERENCES_PER_MUTATION], puts[REFERENCES_PER_MUTATION:]
         # References without a body are harmless, but a body without all its references is not.
         for start in range(0, len(rest), REFERENCES_PER_MUTATION):
             await self._row.mutate(rest[start : start + REFERENCES_PER_MUTATION])
         if self._blob is None:
-            body = Body(self.size)
             await self._row.mutate([RAW.put(prefix + self._held), *first])
         else:
             body = Body(self.size, await self._blob.finish(), prefix)
             await self._row.mutate([*self._blob.publish_operations(), BODY.put(body), *first])
-        return body
 
     async def settle(self) -> None:
         """Record that all entries have been stored or all references released. Never fails."""

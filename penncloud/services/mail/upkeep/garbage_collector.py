@@ -19,11 +19,12 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.idempotency import days_with_marks
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import Column, Record, Row
-from penncloud.services.mail.mailbox.cells import ReferenceKind
+from penncloud.services.base.records import Record, Row
+from penncloud.services.mail.mailbox.cells import reference_kind
 from penncloud.services.mail.mailbox.mailbox import OpenMailbox
-from penncloud.services.mail.queue.items import SHARDS, Done, Queue, queue_reference
+from penncloud.services.mail.queue.items import DONE, SHARDS, Done, Queue, queue_reference
 from penncloud.services.mail.storage.bodies import (
     INTENT_ROWS,
     INTENT_SHARDS,
@@ -32,6 +33,7 @@ from penncloud.services.mail.storage.bodies import (
     ids_of_intent,
     is_single,
 )
+from penncloud.services.mail.storage.tombstones import delete_old_tombstones
 from penncloud.store.table import Table, Unavailable
 
 # After this time, the writer of a message has probably crashed.
@@ -75,7 +77,7 @@ class GarbageCollector:
         for shard in range(INTENT_SHARDS):
             await self._try(self._collect_intents(INTENT_ROWS.open(self._table, str(shard))))
         for shard in range(SHARDS):
-            await self._try(self._collect_queue_items(shard))
+            await self._try(self._collect_queue_items(self._queue.row(shard)))
         if self._errors:
             self._log.info(
                 "{count} messages will be cleaned up later: {error}",
@@ -100,16 +102,16 @@ class GarbageCollector:
             return False
         return True
 
-    async def _collect_queue_items(self, shard: int) -> None:
-        async for column, item_id, done in self._queue.expired_marks(shard):
-            await self._try(self._release_queue_item(shard, column, item_id, done))
-        await self._queue.delete_old_tombstones(shard)
+    async def _collect_queue_items(self, row: Row) -> None:
+        """Release the bodies of the finished items whose marks have expired."""
+        valid = DONE.under(days_with_marks(self._environment.now())[0])
+        async for mark in row.scan(DONE.to_start_of(valid)):
+            await self._try(self._release_queue_item(row, mark))
+        await delete_old_tombstones(row, self._environment.now())
 
-    async def _release_queue_item(
-        self, shard: int, column: Column[Done], item_id: str, done: Done
-    ) -> None:
-        await self._bodies.release(done.message_id, queue_reference(item_id))
-        await self._queue.delete_mark(shard, column)
+    async def _release_queue_item(self, row: Row, mark: Record[tuple[int, str], Done]) -> None:
+        await self._bodies.release(mark.value.message_id, queue_reference(mark.key[1]))
+        await row.delete(mark.column)
 
     async def _collect_intents(self, row: Row) -> None:
         stale = int(self._environment.now() - STALE_S)
@@ -154,7 +156,7 @@ class GarbageCollector:
         if kind == "queue":
             return await self._queue.has(name)  # The queue already has a tombstone.
         references = self._mailbox(name).references
-        entry_kind: ReferenceKind = "sent" if kind == "sent" else "inbox"
+        entry_kind = reference_kind(kind)
         if await references.has(entry_kind, message_id):
             return True
         await references.put_tombstone(message_id)
