@@ -169,11 +169,11 @@ class ChangePages(MailPages):
         """Add or remove the star of one row in a list. The selection does not matter."""
         form = request.form()
         star, unstar = form.text("star", ""), form.text("unstar", "")
-        uids, flags = [_uid(star or unstar)], frozenset({FLAGGED})
+        uids = [_uid(star or unstar)]
         if not star:
             uids = await self._with_threads(request, folder_id, uids)
         await self._editable(request).editor.change_flags(
-            folder_id, uids, lambda old: old | flags if star else old - flags
+            folder_id, uids, lambda old: marked(old, FLAGGED, is_set=bool(star))
         )
         return see_other(request, place_of(request).folder_path(folder_id))
 

@@ -22,9 +22,7 @@ from penncloud.services.mail.message import mime, plain_text
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.html import embedded_images
 from penncloud.services.mail.message.typed_addresses import one_line
-from penncloud.services.mail.sending.outbox import (
-    max_attachment_bytes,
-)
+from penncloud.services.mail.sending.outbox import max_attachment_bytes
 from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.web.core.application import json_response, see_other
@@ -37,6 +35,7 @@ from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
+from penncloud.web.mail._layout import go_to
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
 from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._places import place_of
@@ -273,11 +272,11 @@ class ComposePages(MessagePages):
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
         if is_later:
-            return self._response(request, f"/mail/{await mail.scheduling.folder_id(user)}")
+            return go_to(request, f"/mail/{await mail.scheduling.folder_id(user)}")
         # Back to the message that was answered, or to the inbox. The page offers to undo sending.
         has_folder = draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder)
         path = place.folder_path(draft.folder if has_folder else INBOX)
-        return self._response(request, f"{path}?sent={draft.send_token}")
+        return go_to(request, f"{path}?sent={draft.send_token}")
 
     async def undo(self, request: WebRequest) -> bytes:
         """Cancel a message that was just sent, and show it as a draft again."""
@@ -309,10 +308,8 @@ class ComposePages(MessagePages):
                 message_id=self._draft_id(draft.token),
             )
             if await self._is_empty(request, message):
-                uids, editor = (
-                    await self._saved_drafts(request, draft),
-                    self._editable(request).editor,
-                )
+                uids = await self._saved_drafts(request, draft)
+                editor = self._editable(request).editor
                 await editor.check_revision(self._draft_id(draft.token), revision)
                 await editor.delete(DRAFTS, uids)
                 if request.wants_page:
@@ -361,12 +358,10 @@ class ComposePages(MessagePages):
         if moved:
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
-            return self._response(
-                request, f"{place_of(request).url}/drafts?to={TRASH}&moved={new_uids}"
-            )
+            return go_to(request, f"{place_of(request).url}/drafts?to={TRASH}&moved={new_uids}")
         has_original = draft.uid and _FOLDER_ID.fullmatch(draft.folder)
         original = f"/{draft.folder}/{draft.uid}" if has_original else ""
-        return self._response(request, place_of(request).url + original)
+        return go_to(request, place_of(request).url + original)
 
     async def _read(self, request: WebRequest) -> tuple[DraftForm, Draft]:
         form = DraftForm(request)
@@ -376,11 +371,6 @@ class ComposePages(MessagePages):
 
     def _sender(self, request: WebRequest, draft: Draft) -> str:
         return draft.sender or f"{place_of(request).owner}@{self._context.cluster.domain}"
-
-    def _response(self, request: WebRequest, path: str) -> bytes:
-        if request.wants_page:
-            return see_other(request, path)
-        return json_response(request, {"location": path})
 
     async def _error_response(
         self,

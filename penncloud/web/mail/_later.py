@@ -15,11 +15,12 @@ from penncloud.services.mail.later.snoozing import CannotSnooze, snooze
 from penncloud.services.mail.mailbox.folders import DRAFTS, BadFolder, NoSuchFolder
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.sending.drafts import AlreadySent
-from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.application import json_response
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.later import later_time
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
+from penncloud.web.mail._layout import go_to
 from penncloud.web.mail._messages import MessageNotFound, MessagePages
 from penncloud.web.mail._places import Places, place_of
 
@@ -53,12 +54,12 @@ class LaterPages(MessagePages):
         place, message = place_of(request), await self._scheduled(request, folder_id, uid)
         draft = await self._cloud.mail.scheduling.cancel(place.access.require(Manage), message)
         is_opened = draft is not None and request.form().text("edit", "")
-        return _go(request, place.folder_path(DRAFTS) + (f"/{draft}" if is_opened else ""))
+        return go_to(request, place.folder_path(DRAFTS) + (f"/{draft}" if is_opened else ""))
 
     async def send_now(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         place, message = place_of(request), await self._scheduled(request, folder_id, uid)
         await self._cloud.mail.scheduling.send_now(place.access.require(Manage), message)
-        return _go(request, place.folder_path(folder_id))
+        return go_to(request, place.folder_path(folder_id))
 
     async def _scheduled(self, request: WebRequest, folder_id: str, uid: int) -> MailboxMessage:
         try:
@@ -68,9 +69,3 @@ class LaterPages(MessagePages):
         if not message.is_scheduled:
             raise NotScheduled
         return message
-
-
-def _go(request: WebRequest, path: str) -> bytes:
-    if request.wants_page:
-        return see_other(request, path)
-    return json_response(request, {"location": path})

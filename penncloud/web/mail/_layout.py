@@ -14,6 +14,7 @@ from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import SEPARATOR
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
+from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._places import Place, place_of
@@ -100,6 +101,13 @@ class MailPages(Pages):
         frame = await self._frame(request, overview)
         frame["has_reading_pane"] = frame["is_pane_on"]
         return self._context.page(request, template, **frame | values)
+
+
+def go_to(request: WebRequest, path: str) -> bytes:
+    """Redirect a browser, or tell a script where to go."""
+    if request.wants_page:
+        return see_other(request, path)
+    return json_response(request, {"location": path})
 
 
 def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _FolderLinks:

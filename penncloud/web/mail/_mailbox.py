@@ -27,7 +27,6 @@ from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, TRASH
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.services.mail.message import mime
-from penncloud.services.mail.message.contents import Contents
 from penncloud.services.mail.settings.mail_settings import allows_images, set_allows_images
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.services.mail.upkeep.cleanup import EXPIRE_DAYS
@@ -242,7 +241,7 @@ class MailboxPages(MessagePages):
         except MessageNotFound:
             return see_other(request, place.folder_path(folder_id))
         thread = await thread_around(mailbox, parsed.message)
-        position = next((n for n, each in enumerate(thread) if _is_same(each, folder_id, uid)), 0)
+        position = thread.index(parsed.message)
         earlier, later = thread[:position][::-1], thread[position + 1 :]
         near = thread[max(0, position - _SHOWN_NEIGHBOURS) : position + 1 + _SHOWN_NEIGHBOURS]
         copies = await self._messages.without_copies(mailbox, near, parsed)
@@ -319,7 +318,9 @@ class MailboxPages(MessagePages):
         shows_images = request.query.text("images", "") == "1" or await allows_images(
             mailbox, sender
         )
-        shown = _shown(parsed.contents, request.query.integer("part", -1, 0, mime.MAX_PARTS))
+        shown = parsed.shown_parts().get(request.query.integer("part", -1, 0, mime.MAX_PARTS))
+        if shown is None:
+            raise WebError(404, tr("The message has no such attachment."))
         safe = await self._messages.safe_html(shown, with_remote_images=shows_images)
         policy = _FRAME_POLICY.format(images="data: https:" if shows_images else "data:")
         request.setHeader(b"content-security-policy", policy.encode())
@@ -388,18 +389,3 @@ def _find(folders: list[FolderStatus], folder_id: str) -> FolderStatus:
         if each.folder.id == folder_id:
             return each
     raise WebError(404, tr("There is no such folder."))
-
-
-def _shown(message: Contents, number: int) -> Contents:
-    """Return the contents of the enclosed part with this number, or the message's own for -1."""
-    if number == -1:
-        return message
-    for each in message.walk():
-        for item, inner in each.enclosed:
-            if item.part.number == number:
-                return inner
-    raise WebError(404, tr("The message has no such attachment."))
-
-
-def _is_same(message: MailboxMessage, folder_id: str, uid: int) -> bool:
-    return message.folder == folder_id and message.uid == uid

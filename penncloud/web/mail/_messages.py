@@ -69,9 +69,10 @@ class ParsedMessage:
     addresses: Mapping[str, list[NamedAddress]]  # of From, Reply-To, To and Cc; names in lower case
     contents: Contents
 
-    @property
-    def has_html(self) -> bool:
-        return self.contents.has_html
+    def shown_parts(self) -> dict[int, Contents]:
+        """Return the contents of the enclosed parts by their numbers, and the message's own as -1."""
+        enclosed = (pair for each in self.contents.walk() for pair in each.enclosed)
+        return {-1: self.contents} | {item.part.number: inner for item, inner in enclosed}
 
 
 @frozen

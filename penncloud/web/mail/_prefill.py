@@ -12,7 +12,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import Moment, tr, translate, trc
 from penncloud.services.formats.addresses import NamedAddress
-from penncloud.services.mail.message import mime, plain_text
+from penncloud.services.mail.message import plain_text
 from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, ForwardedPart
 from penncloud.services.mail.message.typed_addresses import as_typed
 from penncloud.web.mail import _replies as replies
@@ -56,9 +56,8 @@ def stored_attachments(message: ParsedMessage) -> list[StoredAttachment]:
         raw, part = item.source, item.part
         digest = hashlib.sha256(part.filename.encode("utf-8", "replace") + b"\0")
         digest.update(memoryview(raw)[part.start : part.end])
-        size = mime.decoded_size(raw, part)
         key = digest.hexdigest()[:32]
-        found.append(StoredAttachment(key, part.download_name, size, ForwardedPart(raw, part)))
+        found.append(StoredAttachment(key, part.download_name, item.size, ForwardedPart(raw, part)))
     return found
 
 
@@ -135,7 +134,7 @@ def edit(original: ParsedMessage, text: OriginalText, own_addresses: Sequence[st
         subject=original.subject[:MAX_SUBJECT_CHARS],
         text=text.text.removesuffix("\n"),
         html=text.html,
-        is_plain=not original.has_html,
+        is_plain=not original.contents.has_html,
     )
 
 

@@ -51,12 +51,7 @@ class Printout:
     async def add(self, parsed: ParsedMessage, *, with_remote_images: bool) -> None:
         view = await self._messages.view(parsed, as_text=False)
         texts = {}
-        parts = [(-1, parsed.contents)] + [
-            (item.part.number, inner)
-            for each in parsed.contents.walk()
-            for item, inner in each.enclosed
-        ]
-        for number, contents in parts:
+        for number, contents in parsed.shown_parts().items():
             safe = await self._messages.safe_html(contents, with_remote_images=with_remote_images)
             unfolded = safe.body.replace("<details>", "<details open>")
             texts[number] = Markup(unfolded), safe.is_cut
