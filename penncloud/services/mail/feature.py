@@ -62,8 +62,8 @@ from penncloud.services.mail.sending.notices import Notices
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.sending.recipients import RecipientSuggestions
 from penncloud.services.mail.sending.sending import Sending
+from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, SenderNames
 from penncloud.services.mail.settings.rules import Rules
-from penncloud.services.mail.settings.sender_names import SENDER_NAMES, SenderNames
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
 from penncloud.services.mail.unsubscribing import Unsubscribing

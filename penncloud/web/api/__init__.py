@@ -9,11 +9,9 @@ from functools import cache
 from typing import Any
 
 from penncloud.web.api import (
-    _addresses,
     _backups,
     _groups,
     _joining,
-    _links,
     _machine_invitations,
     _oidc,
     _operations,
@@ -31,7 +29,7 @@ def mount(app: Application, context: WebContext) -> None:
     app.set_error_body(ROOT, error_body)
     for api in (
         *(_users.own_api, _groups.own_api, _tokens.api),
-        *(_users.api, _groups.api, _joining.api, _addresses.api, _links.api),
+        *(_users.api, _groups.api, _joining.api, _groups.aliases_api, _operations.links_api),
         *(_machine_invitations.api, _operations.api, _backups.api, _oidc.own_api, _oidc.api),
     ):
         api.mount(app, context)

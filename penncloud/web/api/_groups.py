@@ -1,4 +1,4 @@
-"""Endpoints for groups: all of them for administrators, and the caller's own."""
+"""Endpoints for groups and aliases: all of them for administrators, and the caller's own groups."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from penncloud.services.identity.administration import OwnGroups, UserGroup, pub
 from penncloud.services.identity.groups import BadGroup, NoSuchGroup
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.rows import Group
+from penncloud.services.identity.user_names import bare_address
 from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus, NotConfirmed
+from penncloud.services.mail.addresses.aliases import BadAlias
+from penncloud.services.mail.administration import MailAlias
 from penncloud.web.api._users import (
     BAD_NAME,
     DELETION_REFUSED,
@@ -41,6 +44,8 @@ _FIELDS: Final = {
 }
 _Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
 _Description = Annotated[str, Meta(max_length=1000)]
+
+aliases_api = Endpoints(ADMIN_SCOPE)
 
 
 class NewGroup(Body, frozen=True):
@@ -193,6 +198,38 @@ async def add_member(call: Call, name: Name, user: Name) -> UserGroup:
 async def remove_member(call: Call, name: Name, user: Name) -> None:
     """Remove a user from a group, if the user is a member."""
     await call.cloud.user_admin.remove_members(call.user, call.name(name), [call.name(user)])
+
+
+class Targets(Body, frozen=True):
+    """Names of users and groups, and addresses at other servers."""
+
+    targets: Annotated[list[Name], Meta(min_length=1, max_length=MAX_NAMES)]
+
+
+@aliases_api.route("GET", "/aliases")
+async def list_aliases(call: Call, paging: Paging) -> Page[MailAlias]:
+    """List the aliases in the order of their addresses."""
+    aliases = await call.cloud.mail.aliases.following(paging.after, paging.limit + 1)
+    return paging.page(list(map(MailAlias.of, aliases)), lambda each: each.address)
+
+
+@aliases_api.route(
+    "PUT", "/aliases/{address}", Refusal(409, "bad_alias", BadAlias), UPGRADE_PENDING
+)
+async def set_alias(call: Call, address: Name, body: Targets) -> MailAlias:
+    """Create or replace an alias.
+
+    The address is NAME@DOMAIN, or NAME for all domains. The name `*` stands for all that do not exist.
+    """
+    address, targets = bare_address(address), unique_names(call, body.targets)
+    await call.cloud.mail.admin.put_alias(call.user, address, targets, call.context.cluster.domains)
+    return MailAlias(address, tuple(targets))
+
+
+@aliases_api.route("DELETE", "/aliases/{address}", Refusal(404, "no_such_alias", BadAlias))
+async def delete_alias(call: Call, address: Name) -> None:
+    """Delete an alias."""
+    await call.cloud.mail.admin.delete_alias(call.user, bare_address(address))
 
 
 def unique_names(call: Call, typed: list[str]) -> list[str]:

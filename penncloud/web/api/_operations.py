@@ -1,4 +1,4 @@
-"""Endpoints for running the cloud: its problems, servers, the queue of outgoing mail, and jobs."""
+"""Endpoints for running the cloud: its problems, servers, outgoing mail, jobs, and all public links."""
 
 from __future__ import annotations
 
@@ -15,13 +15,17 @@ from penncloud.services.cluster.history import DEFAULT_RANGE, RangeName, Series
 from penncloud.services.formats.times import utc_time
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import NoSuchWarning, Status
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.services.identity.public_links import LinkInfo, UnknownLink
 from penncloud.services.mail.administration import NotQueued, QueueAction
 from penncloud.services.mail.queue.items import Item, NotChanged, queue_position
 from penncloud.store.client.directory import NoSuchNode
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+
+links_api = Endpoints(ADMIN_SCOPE)
 
 api = Endpoints(ADMIN_SCOPE)
 
@@ -167,6 +171,19 @@ async def list_jobs(call: Call, paging: Paging) -> Page[JobInfo]:
 async def retry_job(call: Call, body: JobName) -> None:
     """Let a job run now, also during the pause after a failure."""
     await call.cloud.job_admin.retry(call.user, body.kind, body.key)
+
+
+@links_api.route("GET", "/all-links", Refusal(404, "no_such_owner", NoSuchAccount), items="links")
+async def list_all_links(call: Call, paging: Paging, owner: str = "") -> Page[LinkInfo]:
+    """List the public links of all users and groups, or of one `owner`."""
+    links = await call.cloud.link_admin.following(paging.after, paging.limit + 1, call.name(owner))
+    return paging.page(links, lambda each: each.position)
+
+
+@links_api.route("DELETE", "/all-links/{id}", Refusal(404, "no_such_link", UnknownLink))
+async def revoke_link(call: Call, id: Name) -> None:
+    """Delete a public link of any owner."""
+    await call.cloud.link_admin.revoke(call.user, id)
 
 
 def _describe(item: Item) -> QueuedMessage:

@@ -16,14 +16,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import (
-    _apps,
-    _conversations_api,
-    _invitations,
-    _mailbox_api,
-    _mta_sts,
-    _rules_api,
-)
+from penncloud.web.mail import _apps, _conversations_api, _invitations, _mailbox_api, _rules_api
 from penncloud.web.mail._actions import ActionPages
 from penncloud.web.mail._api import api
 from penncloud.web.mail._apps import mail_servers as mail_servers
@@ -32,9 +25,8 @@ from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._later import LaterPages
-from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
-from penncloud.web.mail._places import Places, folder_path, place_of
+from penncloud.web.mail._places import MailboxTopic, Places, folder_path, place_of
 from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
@@ -50,7 +42,7 @@ def mount(app: Application, context: WebContext) -> None:
     context.events.add("mailbox", MailboxTopic(context.cloud))
     add_filters(context)
     _apps.mount(app, context)
-    _mta_sts.mount(app, context)
+    _apps.mount_policy(app, context)
     api.mount(app, context)
     for each in (_mailbox_api.api, _rules_api.api, _rules_api.changes_api, _conversations_api.api):
         each.mount(app, context)

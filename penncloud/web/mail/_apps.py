@@ -1,4 +1,4 @@
-"""Settings for mail programs: the page "Mail apps", and the files with which programs find them.
+"""Tells how to connect to our mail servers: the page "Mail apps", and files for programs and servers.
 
 Thunderbird and many others use Mozilla's Autoconfig (draft-ietf-mailmaint-autoconfig), Outlook uses
 Microsoft's Autodiscover ([MS-OXDSCLI]). Both only need the mail address of the user.
@@ -17,6 +17,8 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import BadAddress, parse_address
+from penncloud.services.mail.authentication.host_names import policy_host
+from penncloud.services.mail.authentication.sts_policies import POLICY_PATH, own_policy
 from penncloud.services.mail.authentication.wanted_records import SERVICE_PORTS
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -90,3 +92,16 @@ def mount(app: Application, context: WebContext) -> None:
         if _OUTLOOK not in request.data:
             raise WebError(404, tr("Only settings for IMAP and SMTP are available."))
         return xml(request, "mail/autodiscover.xml", address=str(address))
+
+
+def mount_policy(app: Application, context: WebContext) -> None:
+    """Publish the MTA-STS policy of each of our domains (RFC 8461, 3.2)."""
+    cluster = context.cluster
+    domains = {policy_host(each): each for each in cluster.domains}
+
+    @app.route(POLICY_PATH, access="open")
+    async def policy(request: WebRequest) -> bytes:
+        host = request.getRequestHostname().decode("ascii", "replace").lower()
+        request.setHeader(b"content-type", b"text/plain; charset=utf-8")
+        found = await own_policy(cluster, domains.get(host, cluster.domain), context.dns)
+        return found.text.encode()

@@ -19,7 +19,7 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage
 from penncloud.services.formats.addresses import parse_address_list
-from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
+from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
 from penncloud.services.mail.conversations.members import THREAD_NEIGHBOURS, thread_around
 from penncloud.services.mail.mailbox.cells import added_fields, is_unread

@@ -9,7 +9,7 @@ from typing import Any
 from markupsafe import Markup
 
 from penncloud.services.identity.profiles import Person, Persons
-from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
+from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.junk.reasons import reason_message
 from penncloud.services.mail.mailbox.folder_labels import editable_name, folder_label

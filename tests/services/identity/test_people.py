@@ -27,8 +27,7 @@ from penncloud.services.identity.profiles import (
 )
 from penncloud.services.identity.user_names import user_names
 from penncloud.services.mail.message.typed_addresses import as_typed, read_typed
-from penncloud.services.mail.settings.mail_settings import change_settings
-from penncloud.services.mail.settings.sender_names import SENDER_NAMES
+from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, change_settings
 from penncloud.store.table import Unavailable, delete_all
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for

@@ -6,7 +6,7 @@ import re
 from io import BytesIO
 from zipfile import ZipFile
 
-from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
+from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.message import mime

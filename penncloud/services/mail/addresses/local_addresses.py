@@ -13,8 +13,11 @@ from penncloud.services.common import Common
 from penncloud.services.formats.addresses import (
     Address,
     BadAddress,
+    NamedAddress,
     ascii_domain,
+    comparable,
     parse_address,
+    parse_address_list,
     without_tag,
 )
 from penncloud.services.identity.accounts import RESERVED, Account, find_unrevoked
@@ -30,6 +33,7 @@ from penncloud.services.mail.addresses.destinations import (
     Resolved,
 )
 from penncloud.services.mail.authentication.srs import ReturnAddresses, is_rewritten
+from penncloud.services.mail.mailbox.cells import Entry
 
 # Addresses that every domain has (RFC 5321 4.5.1, RFC 2142). Their mail goes to the administrators, unless
 # there is an account, group or alias with this name.
@@ -204,3 +208,17 @@ def _recipient(user: Account) -> LocalRecipient:
 def _sends_as(group: Group, user: str) -> bool:
     """The readers of a mailbox cannot add to its folder Sent."""
     return member_right(group, user) >= (Right.EDIT if group.has_mailbox else Right.READ)
+
+
+def claimed_local_sender(
+    entry: Entry, senders: Sequence[NamedAddress] = (), *, domains: Sequence[str]
+) -> str:
+    """Return the address of a local user that another mail server claims as the sender, or "".
+
+    `senders` are those of the message, if they are known; the entry has only the first one.
+    """
+    if not entry.is_external:
+        return ""
+    claimed = (each.address or each.name for each in senders or parse_address_list(entry.sender, 1))
+    endings = tuple(comparable(f"@{each}") for each in domains)
+    return next((text for text in claimed if comparable(text.rstrip(".")).endswith(endings)), "")

@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from attrs import define, evolve
 from twisted.internet.defer import DeferredSemaphore
+from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
@@ -27,11 +28,11 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import PUSH
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
-from penncloud.services.formats.addresses import Address, parse_address
+from penncloud.services.cooperation import CalendarReceiver
+from penncloud.services.formats.addresses import Address, parse_address, parse_address_list
 from penncloud.services.mail.addresses.destinations import Destination
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.delivery.batches import Batches
-from penncloud.services.mail.delivery.calendar_parts import pass_on, pass_on_bounce
 from penncloud.services.mail.delivery.forwarding import Forwarding, Origin, Outcome
 from penncloud.services.mail.junk.judging import Judge
 from penncloud.services.mail.mailbox.additions import MAX_ADDED, NewEntry
@@ -39,18 +40,26 @@ from penncloud.services.mail.mailbox.folders import INBOX, JUNK, TRASH, NoSuchFo
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.mailbox.row import MailboxClosed
+from penncloud.services.mail.mailbox.sent_records import SentRecords, address_digest
+from penncloud.services.mail.message import contents
+from penncloud.services.mail.message.invitation import calendar_text
 from penncloud.services.mail.queue.items import Queue
 from penncloud.services.mail.settings.filters import Actions
 from penncloud.services.mail.settings.mail_settings import (
+    SENDER_NAMES,
     KnownSettings,
     MailSettings,
     Vacation,
     read_settings,
 )
-from penncloud.services.mail.settings.sender_names import SENDER_NAMES
-from penncloud.services.mail.storage.bodies import Bodies
+from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
 from penncloud.services.mail.storage.tombstones import MessageExpired
 from penncloud.store.table import SubOperation, Unavailable
+
+# The calendar part precedes the attachments.
+_READ_BYTES: Final = 2 * 1024 * 1024
+
+_log = Logger()
 
 MAX_SETTINGS_BYTES: Final = 8 * 1024 * 1024
 # Larger settings are read for each batch.
@@ -243,11 +252,11 @@ class LocalDelivery:
     async def _announce(self, owner: str, decision: _Decision, *, is_new: bool) -> None:
         """Calendars also get a repeated message, because they may have failed the first time."""
         if decision.entry.summary.report:
-            await pass_on_bounce(self._common, self.mailbox(owner), decision.entry)
+            await _pass_bounce_to_calendars(self._common, self.mailbox(owner), decision.entry)
         if decision.actions is None:
             return
         if decision.entry.summary.has_calendar and decision.folder_id not in (JUNK, TRASH):
-            await pass_on(self._common, self.bodies, owner, decision.entry)
+            await _pass_to_calendars(self._common, self.bodies, owner, decision.entry)
         if is_new and decision.settings.has_push:
             await self._common.jobs.report_change(PUSH, owner)
 
@@ -259,10 +268,8 @@ class LocalDelivery:
         heirs = [each.user for each in found if not each.is_disabled and each.user != owner]
         address = entry.recipient(owner, self.domain)
         entry = evolve(entry, delivered_to=dict.fromkeys(heirs, address))
-        held, arrival = (
-            mailbox_reference("inbox", owner),
-            _Arrival(entry, folder_id, may_forward=False),
-        )
+        held = mailbox_reference("inbox", owner)
+        arrival = _Arrival(entry, folder_id, may_forward=False)
         for heir in heirs:
             if await self.bodies.share(entry.id, held, mailbox_reference("inbox", heir)):
                 await self._to_mailbox(heir, arrival, Outcome())
@@ -331,3 +338,36 @@ async def _add_alone(mailbox: Mailbox[Edit], decision: _Decision) -> int | None:
         return await mailbox.additions.add(decision.folder_id, decision.entry)
     except NoSuchFolder:  # The folder of the filter has been deleted, or moved to the trash.
         return await mailbox.additions.add(INBOX, decision.entry)
+
+
+async def _pass_to_calendars(common: Common, bodies: Bodies, owner: str, entry: NewEntry) -> None:
+    """Pass on the calendar part of a message (iMIP, RFC 6047). Raises Unavailable."""
+    try:
+        raw = await bodies.read_all(entry.id, _READ_BYTES)
+        text = await common.environment.run_in_thread(lambda: calendar_text(contents.read(raw)))
+        if text:
+            senders = parse_address_list(entry.summary.sender, 1)
+            sender = senders[0].address if senders else ""
+            is_named = entry.named is None or owner in entry.named
+            receiver = common.offered(CalendarReceiver)
+            await receiver.receive_mail(owner, text, sender, entry.author, is_named)
+    except NoSuchMessage:
+        pass  # The user has deleted it already.
+    except Unavailable:
+        raise  # The sender tries again.
+    except Exception:  # noqa: BLE001 - an invitation must not prevent the delivery of its mail
+        _log.failure("cannot pass {id} to the calendar", id=entry.id)
+
+
+async def _pass_bounce_to_calendars(
+    common: Common, mailbox: Mailbox[Edit], entry: NewEntry
+) -> None:
+    """Tell the calendars if a message is the bounce of an invitation or answer. Raises Unavailable."""
+    report = entry.summary.report
+    if report is None or not (report.failed and report.message_id):
+        return
+    id_ = report.message_id
+    for sent in await SentRecords(mailbox.row).find(id_):
+        failed = [each for each in report.failed if address_digest(id_, each) in sent.recipients]
+        if sent.event and failed:
+            await common.offered(CalendarReceiver).receive_bounce(mailbox.name, sent.event, failed)

@@ -2,7 +2,7 @@
 
 - `headers`, `list_fields`, `mime`, `transfer_encodings`, `line_ends`: parsing
 - `contents`, `layout`, `part_types`, `summary`: finding the text and the files; the summary for lists
-- `converted_parts`, `flowed`, `invitation`, `reports`, `smime`, `tnef`: special forms
+- `converted_parts`, `invitation`, `reports`, `smime`, `tnef`: special forms
 - `automatic`: mail from programs and lists
 - `html`, `plain_text`, `directions`: showing a message
 - `compose`, `typed_addresses`: writing one

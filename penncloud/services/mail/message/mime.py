@@ -16,7 +16,7 @@ from attrs import define, evolve, field, frozen
 from penncloud.platform.scheduling.long_bytes import find_bytes
 from penncloud.services.formats.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.formats.charsets import limits_guesses
-from penncloud.services.mail.message import flowed, transfer_encodings
+from penncloud.services.mail.message import transfer_encodings
 from penncloud.services.mail.message.headers import (
     Headers,
     clean_text,
@@ -386,7 +386,7 @@ def text(message: bytes, part: Part, at_most: int) -> tuple[str, bool]:
     decoded = decode_bytes(bytes(data), _charset(part, data), is_cut=is_cut)
     decoded = decoded.replace("\r\n", "\n").replace("\r", "\n").replace("\x00", "")
     if is_flowed:
-        decoded = flowed.join_lines(decoded, deletes_space=_has(part, "delsp", "yes"))
+        decoded = transfer_encodings.join_flowed(decoded, deletes_space=_has(part, "delsp", "yes"))
     return decoded[:at_most], is_cut or len(decoded) > at_most
 
 

@@ -1,4 +1,4 @@
-"""Decoders for Content-Transfer-Encoding. They accept any bytes and ignore what is invalid."""
+"""Content-Transfer-Encoding and `format=flowed`. The decoders accept any input and ignore what is invalid."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final, Literal
 
 from penncloud.platform.scheduling.long_bytes import count_byte
+
+_SIGNATURE_SEPARATOR: Final = "-- "
 
 # Bytes decoded by one call of the C codecs, which hold the interpreter's lock.
 _DECODED_AT_ONCE: Final = 64 * 1024
@@ -105,3 +107,29 @@ def _uu_line(line: bytes) -> bytes:
         return binascii.a2b_uu(line[: 1 + (size * 4 + 2) // 3])
     except binascii.Error:
         return b""
+
+
+def join_flowed(text: str, *, deletes_space: bool) -> str:
+    """Return a text with `format=flowed` (RFC 3676) with one line for each paragraph.
+
+    Quoted lines begin with ">" signs and a space.
+    `deletes_space`: the space before a soft line break is not part of the text (`delsp=yes`).
+    """
+    paragraphs: list[tuple[int, list[str]]] = []  # depth of quotes, and lines
+    is_open = False
+    for line in text.removesuffix("\n").split("\n"):
+        unquoted = line.lstrip(">")
+        depth = len(line) - len(unquoted)
+        content = unquoted.removeprefix(" ")  # space-stuffing (4.4)
+        is_separator = content == _SIGNATURE_SEPARATOR
+        # A paragraph also ends before a signature (4.3) and where the depth changes (4.5).
+        if not is_open or is_separator or depth != paragraphs[-1][0]:
+            paragraphs.append((depth, []))
+        is_open = content.endswith(" ") and not is_separator
+        paragraphs[-1][1].append(content[:-1] if is_open and deletes_space else content)
+    joined = "\n".join(_quoted(depth, "".join(lines)) for depth, lines in paragraphs)
+    return f"{joined}\n" if text.endswith("\n") else joined
+
+
+def _quoted(depth: int, text: str) -> str:
+    return f"{'>' * depth} {text}" if depth and text else ">" * depth + text

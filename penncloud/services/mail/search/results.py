@@ -16,8 +16,7 @@ from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.user_names import user_name
-from penncloud.services.mail.addresses.local_addresses import LocalAddresses
-from penncloud.services.mail.authentication.forged_senders import claimed_local_sender
+from penncloud.services.mail.addresses.local_addresses import LocalAddresses, claimed_local_sender
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.search.index import document_of

@@ -60,8 +60,7 @@ from penncloud.services.mail.queue.items import (
 from penncloud.services.mail.sending.returning_mail import ReturningMail
 from penncloud.services.mail.sending.vacation import VacationReplies
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyRecipients
-from penncloud.services.mail.settings.mail_settings import Vacation
-from penncloud.services.mail.settings.sender_names import SenderNames
+from penncloud.services.mail.settings.mail_settings import SenderNames, Vacation
 from penncloud.services.mail.sharing.teamwork import mark_originals, record_sent
 from penncloud.services.mail.storage.bodies import Bodies, BodyWriter
 from penncloud.services.mail.storage.tombstones import MessageExpired

@@ -24,7 +24,7 @@ from penncloud.services.mail.sending.outbox import (
     UnknownRecipients,
 )
 from penncloud.services.mail.sending_limits import TooManyRecipients
-from penncloud.services.mail.settings.sender_names import SenderNames
+from penncloud.services.mail.settings.mail_settings import SenderNames
 
 
 class InvalidMessage(PennCloudError):

@@ -28,8 +28,7 @@ from penncloud.services.mail.message.automatic import REPLIED_FIELDS, allows_rep
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.sending_limits import SendingLimits
-from penncloud.services.mail.settings.mail_settings import Vacation
-from penncloud.services.mail.settings.sender_names import SenderNames
+from penncloud.services.mail.settings.mail_settings import SenderNames, Vacation
 
 _RECIPIENT_FIELDS: Final = ("to", "cc", "bcc", "resent-to", "resent-cc", "resent-bcc")
 # Addresses of one owner that are looked up for a message.

@@ -1,5 +1,5 @@
 """The settings of a mailbox: filters, forwarding, the vacation reply, name and signature.
 
 `mail_settings` stores them. `filters` applies filters to a message, and `rules` checks and changes filters
-and forwarding. `sender_names` has the name in the field From.
+and forwarding.
 """

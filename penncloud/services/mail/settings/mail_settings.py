@@ -9,11 +9,14 @@ import msgspec
 from attrs import evolve, frozen
 from msgspec.structs import replace
 
+from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import BYTES, Layout, json_of
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.common import Common
+from penncloud.services.identity.profiles import check_full_name
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import JUNK
-from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.settings.filters import NO_ACTIONS, Actions, Filter, apply_filters
 from penncloud.store.table import SubOperation
@@ -27,6 +30,8 @@ MAX_VACATION_ADDRESSES: Final = 10
 
 # Senders whose images are always shown. The oldest are forgotten.
 MAX_IMAGE_SENDERS: Final = 500
+
+SENDER_NAMES: Final = Migration(8, "Makes the name in the mail settings of a user the full name.")
 
 
 class AutoForward(msgspec.Struct, frozen=True):
@@ -153,3 +158,24 @@ async def set_allows_images(mailbox: Mailbox[Edit], sender: str, *, is_allowed: 
         return [*others, sender][-MAX_IMAGE_SENDERS:] if is_allowed else others
 
     await mailbox.row.update(_IMAGE_SENDERS, change)
+
+
+@frozen
+class SenderNames:
+    """The name in the field From: the full name of a user, or a setting of a group."""
+
+    _common: Common
+    _mailbox: OpenMailbox
+
+    async def get(self, owner: str) -> str:
+        person = await self._common.people.get(owner)
+        return person.full_name or (await read_settings(self._mailbox(owner))).sender_name
+
+    async def set(self, mailbox: Mailbox[Edit], name: str) -> None:
+        """Raises BadProfile."""
+        kept = name = check_full_name(name)
+        if await self._common.accounts.exists(mailbox.name):
+            await self._common.people.update(mailbox.name, full_name=name)
+            # Servers of version 0.3 know only the settings.
+            kept = "" if await self._common.migrations.is_done(SENDER_NAMES) else name
+        await change_settings(mailbox, lambda old: replace(old, sender_name=kept))
