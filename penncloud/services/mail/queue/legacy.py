@@ -12,6 +12,7 @@ from penncloud.services.mail.queue.items import (
     QUEUE_ROWS,
     SHARDS,
     WAITING,
+    Item,
     Queue,
     item_id_at,
     queue_position,
@@ -23,6 +24,12 @@ INDEX_QUEUE: Final = Migration(5, "Indexes the queue of outgoing mail by age.")
 _INDEXED: Final = QUEUE_ROWS.column(
     "indexed", MARK, "`waiting/` includes what version 0.3 has queued"
 )
+
+
+async def read_waiting(queue: Queue, after: str = "") -> list[Item]:
+    """Return the waiting messages after a position, the oldest first, without using the index."""
+    items = [x async for x in queue.all() if x.is_waiting and queue_position(x) > after]
+    return sorted(items, key=queue_position)
 
 
 async def index_queue(queue: Queue, _owner: str) -> None:

@@ -10,15 +10,8 @@ from typing import Final
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.migrations import Migrations
-from penncloud.services.mail.queue.items import (
-    SHARDS,
-    WAITING,
-    Item,
-    Queue,
-    item_id_at,
-    queue_position,
-)
-from penncloud.services.mail.queue.legacy import INDEX_QUEUE
+from penncloud.services.mail.queue.items import SHARDS, WAITING, Item, Queue, item_id_at
+from penncloud.services.mail.queue.legacy import INDEX_QUEUE, read_waiting
 
 # Messages that are counted in each of the rows of the queue.
 MAX_COUNTED: Final = 250
@@ -35,9 +28,8 @@ class QueueList:
     async def following(self, position: str, limit: int) -> list[Item]:
         """Return the first `limit` messages whose `queue_position` is greater than `position`."""
         if not await self._migrations.is_done(INDEX_QUEUE):
-            items = [each for each in await self._all() if queue_position(each) > position]
-            return sorted(items, key=queue_position)[:limit]
-        items = []
+            return (await read_waiting(self._queue, position))[:limit]
+        items: list[Item] = []
         # It takes another round if messages are sent meanwhile.
         while len(items) < limit:
             count = limit - len(items)
@@ -53,9 +45,6 @@ class QueueList:
     async def count(self) -> tuple[int, bool]:
         """Return the number of messages, and whether there are more than have been counted."""
         if not await self._migrations.is_done(INDEX_QUEUE):
-            return len(await self._all()), False
+            return len(await read_waiting(self._queue)), False
         pages = await gather(row.page(WAITING, MAX_COUNTED) for row in self._rows)
         return sum(map(len, pages)), any(page.more for page in pages)
-
-    async def _all(self) -> list[Item]:
-        return [item async for item in self._queue.all() if item.is_waiting]

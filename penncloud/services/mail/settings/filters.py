@@ -66,12 +66,6 @@ class Filter(msgspec.Struct, frozen=True, omit_defaults=True):
     def conditions(self) -> tuple[Condition, ...]:
         return (Condition(self.field, self.text, self.test, self.of_envelope), *self.further)
 
-    @property
-    def is_simple(self) -> bool:
-        """Whether version 0.3 knows all its parts."""
-        is_known = self.field in ("from", "to", "subject") and bool(self.folder)
-        return is_known and self == Filter(self.field, self.text, self.folder)
-
 
 @frozen
 class Actions:

@@ -19,6 +19,7 @@ from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.services.mail.addresses.aliases import outside_address
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
+from penncloud.services.mail.legacy import is_simple_filter
 from penncloud.services.mail.mailbox.folders import Folder, same_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.settings.filters import Condition, Field, Filter, Test
@@ -176,7 +177,7 @@ class Rules:
             continues=given.continues,
             of_envelope=first.of_envelope,
         )
-        if not built.is_simple:
+        if not is_simple_filter(built):
             await self._common.migrations.require_upgrade(tr("parts of this filter"))
         return built
 
