@@ -9,7 +9,7 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
 from penncloud.lb.connections import ConnectionEnded, FrontendConnections
-from penncloud.lb.frontends import Frontends
+from penncloud.lb.rotation import Frontends
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text

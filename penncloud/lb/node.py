@@ -10,13 +10,12 @@ from twisted.internet.interfaces import IListeningPort
 
 from penncloud.lb.certificate import CertificateClient
 from penncloud.lb.connections import FrontendConnections
-from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import TrustedProxies
-from penncloud.lb.machines import LostMachines
+from penncloud.lb.machines import LostMachines, Refusal
 from penncloud.lb.mail import MailBalancer
 from penncloud.lb.proxy import Proxy
 from penncloud.lb.proxy_site import ProxySite
-from penncloud.lb.refusal import Refusal
+from penncloud.lb.rotation import Frontends
 from penncloud.lb.site import Balancer, https_redirect_site, redirecting_site
 from penncloud.platform.config import Cluster, Lb, Role
 from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable

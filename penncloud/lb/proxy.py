@@ -30,10 +30,9 @@ from penncloud.lb.connections import (
     FrontendConnections,
     Response,
 )
-from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import TrustedProxies, request_headers, response_headers
 from penncloud.lb.machines import is_lasting
-from penncloud.lb.rotation import MAX_OWN_CONNECTIONS
+from penncloud.lb.rotation import MAX_OWN_CONNECTIONS, Frontends
 from penncloud.lb.site import (
     HSTS,
     Balancer,

@@ -21,7 +21,7 @@ from twisted.web.iweb import IRequest
 from twisted.web.resource import Resource
 from twisted.web.server import Request
 
-from penncloud.lb.frontends import Frontends
+from penncloud.lb.rotation import Frontends
 from penncloud.platform.addresses import is_loopback, normal_host, parse_ip, url_host
 from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError

@@ -4,7 +4,7 @@
 - `inbound_delivery`, `admission`, `client_trust`, `sender_check`: mail from other servers
 - `submission`: mail from the programs of users
 - `queue_runner`, `relay`, `mx`, `mta_sts`, `client`: sending to other servers, and trying again
-- `outgoing`, `conversion`, `signer`, `sealer`: the form in which a message leaves
+- `outgoing`, `conversion`, `signer`: the form in which a message leaves
 - `dsn`, `forward_failures`: reports of failures and delays
-- `rspamd`, `spam_training`: spam filters
+- `rspamd`: the outside spam filter, and the training of both filters
 """

@@ -40,10 +40,9 @@ from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
 from penncloud.smtp.relay import Relay
-from penncloud.smtp.rspamd import Rspamd
+from penncloud.smtp.rspamd import Rspamd, SpamTrainer
 from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.signer import Signer
-from penncloud.smtp.spam_training import SpamTrainer
 from penncloud.smtp.submission import SubmissionService
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration

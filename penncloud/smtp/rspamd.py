@@ -1,8 +1,12 @@
-"""Client of the spam filter rspamd (https://rspamd.com/doc/developers/protocol.html)."""
+"""Client of the spam filter rspamd, and the job that trains it together with our own filter.
+
+Its protocol is described at https://rspamd.com/doc/developers/protocol.html.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -26,6 +30,10 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.request_url import request_url
 from penncloud.platform.scheduling.awaiting import cancellable
+from penncloud.services.mail.feature import MailFeature
+from penncloud.services.mail.junk.learning import Course
+from penncloud.services.mail.junk.training import TrainingRequest, TrainingRequests
+from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.smtp.commands import Refusal
 
 # The beginning of a message is scanned and learned. It usually contains the text. The mail server holds it in
@@ -52,6 +60,8 @@ _CONNECTION_ERRORS: Final = (
 # Actions of rspamd for junk. "greylist" only means that the score suggests it: if rspamd has a database and
 # greylists the message, the action is "soft reject".
 _JUNK_ACTIONS: Final = frozenset({"add header", "rewrite subject", "quarantine", "discard"})
+
+_REQUESTS_PER_READ: Final = 100
 
 
 class SpamFilterFailed(PennCloudError):
@@ -193,3 +203,43 @@ def _fields(reply: _Reply, *, is_junk: bool) -> bytes:
     if names:
         status += " tests=" + ",\r\n\t".join(f"{name}={symbols[name]:.2f}" for name in names)
     return (("X-Spam-Flag: YES\r\n" if is_junk else "") + status + "\r\n").encode()
+
+
+@frozen
+class SpamTrainer:
+    """Lets our spam filter learn from a mailbox, and rspamd if it is configured."""
+
+    _rspamd: Rspamd
+    _mail: MailFeature
+
+    async def train(self, owner: str) -> float | None:
+        """Run `TRAINING_JOB`, and return the time of its next run. Raises SpamFilterFailed, Unavailable."""
+        course = await self._mail.junk_filter(self._mail.mailbox(owner)).begin()
+        if course is None:
+            if self._rspamd.can_learn:
+                await self._execute_requests(owner, None)
+            return None
+        await course.read_folders()
+        try:
+            await self._execute_requests(owner, course)
+        except SpamFilterFailed:
+            await course.finish()
+            raise
+        return await course.finish()
+
+    async def _execute_requests(self, owner: str, course: Course | None) -> None:
+        requests = TrainingRequests(self._mail.mailbox(owner))
+        while oldest := await requests.oldest(_REQUESTS_PER_READ):
+            if course is not None:
+                for request in oldest:
+                    await course.learn(request)
+            for request in oldest:
+                if self._rspamd.can_learn:
+                    await self._teach_rspamd(owner, request)
+                await requests.finish(request)
+
+    async def _teach_rspamd(self, owner: str, request: TrainingRequest) -> None:
+        recipient = f"{owner}@{self._mail.delivery.domain}"
+        with suppress(NoSuchMessage):  # The owner has deleted it.
+            message = await self._mail.bodies.read_all(request.message_id, MAX_SCANNED_BYTES)
+            await self._rspamd.learn(message, recipient, is_spam=request.is_spam)

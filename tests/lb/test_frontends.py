@@ -9,8 +9,7 @@ from twisted.internet.testing import MemoryReactorClock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.lb.connections import FrontendConnections
-from penncloud.lb.frontends import Frontends
-from penncloud.lb.rotation import FIRST_BACKOFF_S, MAX_BACKOFF_S, MAX_STALL_S
+from penncloud.lb.rotation import FIRST_BACKOFF_S, MAX_BACKOFF_S, MAX_STALL_S, Frontends
 from penncloud.store.client.directory import NodeInfo, NodeState
 from tests.harness.environment import environment
 

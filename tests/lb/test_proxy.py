@@ -21,8 +21,8 @@ from zope.interface import implementer
 
 from penncloud.lb import proxy
 from penncloud.lb.certificate import CertificateClient, CertificateUnavailable
-from penncloud.lb.frontends import Frontends
 from penncloud.lb.node import LbNode
+from penncloud.lb.rotation import Frontends
 from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.store.client.directory import NodeInfo

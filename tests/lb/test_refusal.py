@@ -7,7 +7,7 @@ from twisted.internet.error import ConnectError
 from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.lb.refusal import POLL_S, Refusal
+from penncloud.lb.machines import POLL_S, Refusal
 from penncloud.platform.config import Cluster, Store
 from penncloud.services.cluster.dns_report import RECORD, DnsReport
 from penncloud.store.coordinator.state import ClusterRecord

@@ -15,7 +15,7 @@ from twisted.internet.task import Clock
 from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.lb.frontends import Frontends
+from penncloud.lb.rotation import Frontends
 from penncloud.lb.site import (
     RETRY_AFTER_S,
     BadRequest,

@@ -19,8 +19,7 @@ from penncloud.services.mail.junk.training import TrainingRequests
 from penncloud.smtp import rspamd
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
-from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed
-from penncloud.smtp.spam_training import SpamTrainer
+from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed, SpamTrainer
 from penncloud.smtp.submission import SubmissionService
 from tests.harness.environment import SkippingReactor
 from tests.processes.ports import free_ports

@@ -24,8 +24,7 @@ from penncloud.services.mail.mailbox.marks import TRAINING_JOB
 from penncloud.services.mail.settings.rules import FilterCondition, MailFilter
 from penncloud.services.mail.sharing.exchange import MailFolder
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
-from penncloud.smtp.rspamd import Rspamd
-from penncloud.smtp.spam_training import SpamTrainer
+from penncloud.smtp.rspamd import Rspamd, SpamTrainer
 from tests.services.dns_zone import Zone
 from tests.services.mail.world import MailWorld
 

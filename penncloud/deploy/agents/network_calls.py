@@ -1,4 +1,4 @@
-"""The agent's answers to `agent_calls` and `dns_calls`. Their code is loaded at the first call."""
+"""The agent's answers to `agent_calls`. Their code is loaded at the first call."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.rpc.protocol import Calls, RpcProtocol
-from penncloud.services.cluster import dns_calls
+from penncloud.services.cluster import agent_calls
 from penncloud.services.cluster.agent_calls import CheckNetwork, NetworkFindings
 from penncloud.services.health.latest import Latest
 
@@ -34,11 +34,11 @@ class NetworkCalls:
 
     def serve(self, calls: Calls) -> None:
         calls.on_call(CheckNetwork, self._latest_findings)
-        for kind in dns_calls.KINDS:
+        for kind in agent_calls.DNS_CALLS:
             calls.on_call(kind, lambda _, call: self._answer_dns(call))
 
     @cached_property
-    def _answer_dns(self) -> Callable[[dns_calls.DnsCall], Awaitable[dns_calls.DnsAnswer]]:
+    def _answer_dns(self) -> Callable[[agent_calls.DnsCall], Awaitable[agent_calls.DnsAnswer]]:
         from penncloud.deploy.dns.admin import open_dns_admin
         from penncloud.deploy.dns.calls import DnsCalls
 

@@ -1,4 +1,4 @@
-"""The agent's answers to `services.cluster.dns_calls`.
+"""The agent's answers to the calls about DNS in `services.cluster.agent_calls`.
 
 A frontend's certificate is enough only for challenges. All else needs the password for adding machines, or
 the ticket of a preview, so that neither the password nor the key has to return to the browser.
@@ -17,8 +17,8 @@ from penncloud.deploy.dns.state import Connection
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed, RpcBusy
-from penncloud.services.cluster import dns_calls as calls
-from penncloud.services.cluster.dns_calls import DnsAnswer
+from penncloud.services.cluster import agent_calls as calls
+from penncloud.services.cluster.agent_calls import DnsAnswer
 from penncloud.services.cluster.dns_report import DnsReport
 from penncloud.store.table import Unavailable
 

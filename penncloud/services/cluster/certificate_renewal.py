@@ -21,6 +21,7 @@ from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.wall_clock import is_pending
+from penncloud.services.cluster.agent_calls import DnsCallFailed
 from penncloud.services.cluster.certificate_schedule import is_due, update_schedule
 from penncloud.services.cluster.certificates import (
     ACCOUNT,
@@ -33,7 +34,6 @@ from penncloud.services.cluster.certificates import (
     public_names,
     read_certificate,
 )
-from penncloud.services.cluster.dns_calls import DnsCallFailed
 from penncloud.services.cluster.dns_challenges import DnsChallenges
 from penncloud.services.mail.authentication.host_names import app_hosts, policy_host
 from penncloud.services.mail.authentication.sts_policies import leads_to

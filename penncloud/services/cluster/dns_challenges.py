@@ -14,7 +14,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.base.concurrency import gather
-from penncloud.services.cluster.dns_calls import SetDnsChallenges, call_dns
+from penncloud.services.cluster.agent_calls import SetDnsChallenges, call_dns
 from penncloud.services.cluster.dns_report import challenge_name, read_dns_report
 from penncloud.store.client.directory import ServerDirectory
 

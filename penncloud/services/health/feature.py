@@ -11,8 +11,7 @@ from penncloud.services.base.notifications import Source
 from penncloud.services.common import Common
 from penncloud.services.health.announcements import HealthNotifications
 from penncloud.services.health.checks import Checks
-from penncloud.services.health.setup import Setup
-from penncloud.services.health.status import HEALTH, Health
+from penncloud.services.health.status import HEALTH, Health, Setup
 from penncloud.services.health.thefts import FOLLOW_THEFTS, THEFTS_ROW, Thefts
 from penncloud.services.health.watch import WATCH, Watch
 

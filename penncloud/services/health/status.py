@@ -11,11 +11,15 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, tr, trn
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.findings import LEVELS, Finding, Level, worst_level
-from penncloud.services.base.records import MARK, TEXT, RowKind
+from penncloud.services.base.records import MARK, TEXT, RowKind, valid_until
+from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.common import Common
+from penncloud.services.cooperation import ClusterSetup
 from penncloud.services.health.checks import DNS, Checks
 from penncloud.services.health.latest import Latest
+from penncloud.store.coordinator.machines import by_machine
 
 HEALTH: Final = RowKind("health", "The problems of the cloud.")
 ACCEPTED: Final = HEALTH.columns(
@@ -24,6 +28,9 @@ ACCEPTED: Final = HEALTH.columns(
 _DNS_PASSED: Final = HEALTH.column("dns-passed", MARK, "the DNS records for mail have been right")
 MAX_ACCEPTED: Final = 100
 _MARK_AGAIN_S: Final = 3600.0
+
+# The home page waits no longer for the coordinators.
+_PATIENCE_S: Final = 0.5
 
 
 class NoSuchWarning(PennCloudError):
@@ -183,3 +190,27 @@ class Health:
             await self._row.delete(ACCEPTED[each])
             await self._common.audit.record(actor, "reopen warning", each)
         return ids
+
+
+class Setup(ClusterSetup):
+    """How far the cloud is set up, for the checklist of a new administrator."""
+
+    def __init__(self, common: Common, health: Health) -> None:
+        self._common = common
+        self._health = health
+        self._cluster = Latest(common.environment.reactor, self._read_cluster)
+
+    async def progress(self) -> tuple[bool, bool]:
+        valid_until(0)  # The coordinators have no rows.
+        has_records = await self._health.has_passed_dns()
+        await self._cluster.refresh(0, _PATIENCE_S)
+        outcome = self._cluster.outcome
+        has_provider, has_machines = outcome if isinstance(outcome, tuple) else (False, False)
+        return has_provider or has_records, has_machines
+
+    async def _read_cluster(self) -> tuple[bool, bool]:
+        """Return whether a DNS provider is connected, and whether the cloud has several machines."""
+        directory = self._common.directory
+        assert directory is not None
+        report, view = await both(read_dns_report(directory), directory.view())
+        return report is not None, len(by_machine(view.nodes)) > 1

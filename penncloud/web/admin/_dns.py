@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.platform.addresses import is_public
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
-from penncloud.services.cluster import dns_calls as calls
+from penncloud.services.cluster import agent_calls as calls
 from penncloud.services.cluster.dns_report import (
     DEFAULT_TTL_S,
     MAX_TTL_S,

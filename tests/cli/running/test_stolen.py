@@ -16,8 +16,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.plan import Plan
-from penncloud.services.backups.plan.rows import PLAN
-from penncloud.services.backups.plan.state import StoredPlan
+from penncloud.services.backups.plan.state import PLAN, StoredPlan
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import KEY_KEPT_S, Held, Secret

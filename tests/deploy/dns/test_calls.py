@@ -5,7 +5,7 @@ from contextlib import nullcontext
 from penncloud.deploy.dns.calls import TICKET_S, DnsCalls
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
-from penncloud.services.cluster import dns_calls as calls
+from penncloud.services.cluster import agent_calls as calls
 from penncloud.services.cluster.dns_challenges import NAMES_PER_CALL, DnsChallenges, challenge_calls
 from tests.deploy.dns.cloud import CONNECTION, DOMAIN, HOST, CloudCase
 

@@ -25,8 +25,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES
-from penncloud.services.backups.plan.rows import PLAN
-from penncloud.services.backups.plan.state import Made, StoredPlan
+from penncloud.services.backups.plan.state import PLAN, Made, StoredPlan
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.common import Common

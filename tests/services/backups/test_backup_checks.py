@@ -4,9 +4,8 @@ from contextlib import closing
 from pathlib import Path
 
 from penncloud.platform.config import Cluster
-from penncloud.services.backups.plan.lifecycle import EXPIRES_OBJECTS
 from penncloud.services.backups.plan.plan import Plan
-from penncloud.services.backups.plan.state import findings
+from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, findings
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import Directory
 from penncloud.services.backups.storage.planned import PlannedRun

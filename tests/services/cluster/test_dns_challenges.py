@@ -6,10 +6,10 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.dns.lookups import DnsClient
+from penncloud.services.cluster.agent_calls import DnsCallFailed
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
-from penncloud.services.cluster.dns_calls import DnsCallFailed
 from penncloud.services.cluster.dns_challenges import MAX_SPREAD_S, wait_for_challenge
 from tests.lb.test_certificate import NAMES, PebbleTestCase
 from tests.services.dns_zone import Zone

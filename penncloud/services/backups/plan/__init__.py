@@ -2,9 +2,7 @@
 
 - `plan`: the target, the schedule and the thinning rule of automatic backups
 - `recovery_key`: the key of encrypted backups, as people write it down
-- `state`: what has been done, and what is due or wrong
-- `rows`: where both are stored
-- `lifecycle`: advice about the rules of a bucket
+- `state`: the stored cells, what has been done, and what is due or wrong
 - `plans`: changes plan and state
 - `confirmations`: the plan that an administrator has confirmed, with its secrets
 - `permission`: what the plan in the table may do without a confirmation

@@ -11,8 +11,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.agent_calls import BackupFailed, run_at_agent
 from penncloud.services.backups.plan.plan import Plan, is_bucket
 from penncloud.services.backups.plan.plans import BACKUP, BackupPlans
-from penncloud.services.backups.plan.rows import RESTORE_ROWS
-from penncloud.services.backups.plan.state import findings, machine_is_gone, next_run
+from penncloud.services.backups.plan.state import RESTORE_ROWS, findings, machine_is_gone, next_run
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind

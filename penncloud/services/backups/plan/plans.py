@@ -20,8 +20,16 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.plan import BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
-from penncloud.services.backups.plan.rows import HOLDERS, PLAN, STATE
-from penncloud.services.backups.plan.state import Check, Made, State, StoredPlan, next_backup
+from penncloud.services.backups.plan.state import (
+    HOLDERS,
+    PLAN,
+    STATE,
+    Check,
+    Made,
+    State,
+    StoredPlan,
+    next_backup,
+)
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import Job, JobKind
 from penncloud.services.base.restoration import BACKUPS_ROW

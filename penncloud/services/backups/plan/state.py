@@ -1,4 +1,4 @@
-"""The stored state of backups, from which the next run and the findings are computed. Pure."""
+"""The stored state of backups and restores, from which the next run and the findings are computed. Pure."""
 
 from __future__ import annotations
 
@@ -8,10 +8,12 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.i18n import Listed, Number, tr, trn
-from penncloud.services.backups.plan.lifecycle import EXPIRES_OBJECTS, KEEPS_VERSIONS
 from penncloud.services.backups.plan.plan import HOURS, Plan, next_time
 from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES, RecoveryKey
 from penncloud.services.base.findings import Finding, Level
+from penncloud.services.base.records import BYTES, MARK, TEXT, RowKind, json_of
+from penncloud.services.base.restoration import BACKUPS_ROW
+from penncloud.store.table import BACKUP_PLAN
 
 # Without a plan, we do not know how often backups are meant to be made.
 MAX_MANUAL_AGE_S: Final = 8 * 86400
@@ -23,6 +25,17 @@ HOW_TO_CONFIRM: Final = tr(
 # The texts in `State.unconfirmed`. Names follow the first.
 LACKING: Final = "the backups lack "
 KEPT_AS_BEFORE: Final = tr("as many backups are kept as before")
+# The texts in `State.advice`.
+KEEPS_VERSIONS: Final = tr(
+    "The bucket keeps versions, so removing backups frees no space without a lifecycle "
+    "rule. Make sure that it has one that deletes noncurrent versions, for example after "
+    "30 days, and expired delete markers."
+)
+EXPIRES_OBJECTS: Final = tr(
+    "A lifecycle rule of the bucket will delete current objects. That destroys new "
+    "backups too, because they share files with old ones. Let the rule delete only "
+    "noncurrent versions."
+)
 _SUBJECT: Final = tr("backups")
 _URL: Final = "/admin/backups"
 
@@ -92,6 +105,25 @@ class State(msgspec.Struct, frozen=True):
     @property
     def is_damaged(self) -> bool:
         return self.check is not None and bool(self.check.problem)
+
+
+CLUSTER_ID: Final = BACKUPS_ROW.column("id", TEXT, "a random id")
+PLAN: Final = BACKUPS_ROW.column(
+    BACKUP_PLAN.decode(),
+    json_of(StoredPlan),
+    "the plan of automatic backups; until it is confirmed, also its keys",
+)
+HOLDERS: Final = BACKUPS_ROW.columns(
+    "holder/SERVER", BYTES, "with PostgreSQL: a hash of the keys that its machine has in a file"
+)
+STATE: Final = BACKUPS_ROW.column("state", json_of(State), "the latest backups, and their check")
+# The store's client reads and writes it.
+BACKUPS_ROW.column("bucket", MARK, "the blobs are in S3")
+
+RESTORE_ROWS: Final = RowKind(
+    "restore/{number}", "Written while a restore advances the version of a tablet."
+)
+ADVANCE: Final = RESTORE_ROWS.column("version", MARK, "each write increases the version")
 
 
 def next_backup(plan: Plan, state: State, now: float) -> float | None:

@@ -11,5 +11,4 @@
 - `planned`: follow the plan of automatic backups
 - `restore`: write the cells of a backup into a cluster
 - `one_owner`: restore the data of one user or group
-- `saved_table`: a backup as a table, from which `one_owner` reads
 """

@@ -19,7 +19,7 @@ import os
 import tempfile
 import threading  # noqa: TID251 - the lock has to be renewed while the backup blocks
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import IO, Any, Final
 
 from botocore.config import Config
@@ -29,7 +29,7 @@ from botocore.session import Session
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.services.backups.plan import lifecycle
+from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSIONS
 from penncloud.services.backups.storage.files import LOCK, NewFile
 from penncloud.store.client.bucket_url import BucketUrl
 from penncloud.store.client.s3_responses import S3Error
@@ -148,9 +148,9 @@ class BucketFiles:
             self.delete(name)
 
     def advice(self) -> list[str]:
-        texts = [str(lifecycle.EXPIRES_OBJECTS)] if self._expires_objects else []
-        if self._has_versions and not lifecycle.expires_versions(self._rules(), self._prefix):
-            texts.append(str(lifecycle.KEEPS_VERSIONS))
+        texts = [str(EXPIRES_OBJECTS)] if self._expires_objects else []
+        if self._has_versions and not _expires_versions(self._rules(), self._prefix):
+            texts.append(str(KEEPS_VERSIONS))
         return texts
 
     def close(self) -> None:
@@ -181,7 +181,7 @@ class BucketFiles:
         response = self._call("put_object", name, Body=content, ContentMD5=digest)
         if name != self._lock:
             # Unlike the configuration of the bucket, this needs no further permission.
-            self._has_versions |= lifecycle.has_versions(response, self._endpoint)
+            self._has_versions |= _has_versions(response, self._endpoint)
             self._expires_objects |= "expiry-date" in response.get("Expiration", "")
 
     def _keep_lock(self) -> None:
@@ -257,6 +257,23 @@ class BucketFiles:
         elif isinstance(error, ClientError):
             reason = str(_error_in(error.response))
         return BucketFailed(f"{self.label}: {reason}")
+
+
+def _has_versions(put_response: Mapping[str, Any], endpoint: str) -> bool:
+    # R2 can name a version, although it keeps none.
+    is_r2 = ".r2.cloudflarestorage.com" in endpoint
+    return put_response.get("VersionId", "") not in ("", "null") and not is_r2
+
+
+def _expires_versions(rules: Sequence[Mapping[str, Any]], prefix: str) -> bool:
+    """Return whether a lifecycle rule deletes the noncurrent versions of all objects below a prefix."""
+    return any(
+        rule.get("Status") == "Enabled"
+        and "NoncurrentVersionExpiration" in rule
+        and set(rule.get("Filter", ())) <= {"Prefix"}
+        and prefix.startswith(rule.get("Filter", rule).get("Prefix", ""))
+        for rule in rules
+    )
 
 
 def _error_in(response: Any) -> S3Error:

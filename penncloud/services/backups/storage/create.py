@@ -24,8 +24,7 @@ from msgspec.structs import replace
 from penncloud.platform.environment import Environment
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.backups.plan.plan import NAME_FORMAT
-from penncloud.services.backups.plan.rows import CLUSTER_ID
-from penncloud.services.backups.plan.state import StoredPlan
+from penncloud.services.backups.plan.state import CLUSTER_ID, StoredPlan
 from penncloud.services.backups.storage.contents import (
     ContentsMissing,
     Gap,

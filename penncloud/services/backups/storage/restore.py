@@ -19,7 +19,7 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.backups.plan.rows import ADVANCE, RESTORE_ROWS
+from penncloud.services.backups.plan.state import ADVANCE, RESTORE_ROWS
 from penncloud.services.backups.storage.create import is_saved
 from penncloud.services.backups.storage.repository import (
     Digest,
