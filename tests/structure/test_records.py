@@ -20,7 +20,6 @@ _RAW = (
     "services/base/blobs.py",
     "services/base/references.py",  # finds blobs in the cells of a backup
     "services/backups/storage/",
-    "services/files/tree/combined_saves.py",  # merges the operations of several mutations
     "services/cluster/cell_browser.py",  # the raw view
     "cli/diagnosis/kv.py",
     "cli/diagnosis/lsm.py",

@@ -8,6 +8,9 @@ So a cell can be as old as the `load` of its row. The view forgets everything wh
 if that fails, so an operation that is repeated after a Conflict sees the present state. Its user calls
 `forget` after waiting for anything else, such as a client. It also forgets when a `RowCache` computes a
 result through it, which must not be older than the stamps that the cache has read just before.
+
+Without it and the hints that need it, the uploads of `bench.webdav --only-tiny` take half as much processor
+time again. A small upload three folders deep then waits for 14 reads instead of 1 or 2.
 """
 
 from __future__ import annotations

@@ -19,13 +19,7 @@ from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.tree.cells import is_id
-from penncloud.services.files.tree.entries import (
-    Entry,
-    Folder,
-    NoSuchEntry,
-    share_of,
-    stored_id,
-)
+from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry, share_of, stored_id
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account, is_valid_name

@@ -37,7 +37,7 @@ class NameInFolder:
 
 
 class Home:
-    """What a user can do with files. Folders are given by id.
+    """The operations of a user on files. Folders are given by id.
 
     Each method finds the place of its owner, checks the right, and calls a part such as `Editor`, which has
     its documentation. It also raises NoSuchEntry if a share has ended, and ReadOnly.

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import (
-    Sequence,
-)
+from collections.abc import Sequence
 from contextlib import suppress
 
 from penncloud.platform.i18n import tr
@@ -14,13 +12,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.history.recent import RecentUpload, recent_uploads
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.places import Place
-from penncloud.services.files.tree.entries import (
-    ROOT,
-    Entry,
-    Folder,
-    NoSuchEntry,
-    if_exists,
-)
+from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, if_exists
 
 
 async def search_names(

@@ -16,11 +16,11 @@ from penncloud.services.common import Common
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.shares.caches import SharedEntries, ShareSummaries
 from penncloud.services.files.shares.shares import Shares
-from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.path_hints import PathHints
 from penncloud.services.files.tree.paths import PathReader
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Storage, Tree
+from penncloud.services.files.tree.upload_turns import UploadTurns
 from penncloud.services.identity.accounts import ACCOUNT, Account
 from penncloud.services.identity.rows import USER_ROWS
 
@@ -55,7 +55,7 @@ class Trees:
     def create(cls, common: Common) -> Self:
         """Return the trees of a process."""
         table, environment = common.table, common.environment
-        saves, blobs = CombinedSaves(table, environment.reactor), Blobs(table, environment)
+        turns, blobs = UploadTurns(environment.reactor), Blobs(table, environment)
         etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
             "folder_etags",
             table,
@@ -63,7 +63,7 @@ class Trees:
             environment.now,
             lambda found: _ETAG_BYTES * len(found),
         )
-        storage = Storage(common, saves, table, blobs, common.grants, common.quotas)
+        storage = Storage(common, turns, table, blobs, common.grants, common.quotas)
         return cls(
             storage, Memory(NameSearch(environment.run_in_thread), etags, ShareSummaries(storage))
         )
@@ -81,7 +81,7 @@ class Trees:
         grants, quotas = common.grants.through(table), common.quotas.through(table)
         paths = PathReader(table, self.memory.hints, grants, quotas)
         shared, blobs = self.storage, self.blobs.through(table)
-        storage = Storage(common, shared.saves, table, blobs, grants, quotas, paths, shared.history)
+        storage = Storage(common, shared.turns, table, blobs, grants, quotas, paths, shared.history)
         return Trees(storage, self.memory, self.direct)
 
     def tree(self, owner: str, actor: str = "") -> Tree[Read]:

@@ -1,4 +1,4 @@
-"""What a process remembers about shares, so that listings and polls take few reads."""
+"""Caches about shares, so that listings and polls take few reads."""
 
 from __future__ import annotations
 

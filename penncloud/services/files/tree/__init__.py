@@ -3,6 +3,7 @@
 - `entries`, `temporary_names`, `twins`: the values, their names, and the errors
 - `rows`, `cells`, `folder_sizes`, `index`, `aside`: the columns, and the operations on them
 - `changes`, `following`: the logs, and reading them
-- `lookups`, `paths`, `path_hints`, `combined_saves`: doing much with one request
+- `lookups`, `paths`, `path_hints`: doing much with one request
+- `upload_turns`: the order of uploads to one name
 - `reading`: the bytes of a file
 """

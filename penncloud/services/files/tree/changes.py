@@ -57,7 +57,7 @@ class UploadedFile(msgspec.Struct, frozen=True, omit_defaults=True):
     folder: str
     record: Entry
     stored: float = 0.0  # Unix time
-    # The files that the same mutation stored earlier, newest first. A mutation appends only one cell.
+    # The files that the same mutation stored earlier, newest first. Only versions up to 0.5 write them.
     earlier: tuple[UploadedFile, ...] = ()
 
     @staticmethod
@@ -78,12 +78,6 @@ CHANGES: Final = FILE_ROWS.columns(
 # They need no floor, because the cleanup keeps what a follower has not read.
 UPLOAD_LOG: Final = ChangeLog(RECENT)
 CHANGE_LOG: Final = ChangeLog(CHANGES)
-
-
-def add_to_recent(*uploads: UploadedFile) -> AppendCell:
-    """Return the operation that lists files, given oldest first, among the latest uploads."""
-    newest = msgspec.structs.replace(uploads[-1], earlier=uploads[-2::-1])
-    return RECENT.append(newest)
 
 
 def record(changes: Sequence[Change]) -> AppendCell:

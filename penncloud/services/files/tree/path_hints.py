@@ -3,6 +3,9 @@
 The column of an entry contains the id of its folder, so a path can be read in one request only if these ids
 are guessed. A hint only chooses which cells are read, so a wrong one does not change the result.
 An `UploadHint` is verified by the conditions of the mutation that relies on it.
+
+Without any hints, the uploads of `bench.webdav --only-tiny` take a third more processor time, and a download
+from three folders deep takes 6 round trips to the store instead of 2.
 """
 
 from __future__ import annotations

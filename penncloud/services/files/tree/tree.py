@@ -36,7 +36,6 @@ from penncloud.services.files.tree.cells import (
     is_id,
 )
 from penncloud.services.files.tree.changes import CHANGES, RECENT, has_only_changes_by
-from penncloud.services.files.tree.combined_saves import CombinedSaves
 from penncloud.services.files.tree.entries import (
     ROOT,
     SEPARATOR,
@@ -67,6 +66,7 @@ from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.paths import Needs, PathReader
 from penncloud.services.files.tree.reading import Contents
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
+from penncloud.services.files.tree.upload_turns import UploadTurns
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import find_account, find_identity
 from penncloud.services.identity.grants import Grants
@@ -126,7 +126,7 @@ class Storage:
     """The services that trees use. Those of a request have `paths`, and read through its `ReadAhead`."""
 
     common: Common
-    saves: CombinedSaves
+    turns: UploadTurns
     table: Table
     blobs: Blobs
     grants: Grants

@@ -23,7 +23,7 @@ from penncloud.services.files.tree.cells import (
     new_id,
     put_entry,
 )
-from penncloud.services.files.tree.changes import UploadedFile, add_to_recent
+from penncloud.services.files.tree.changes import RECENT, UploadedFile
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, Folder, Item, if_exists
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
@@ -96,7 +96,7 @@ async def _merge(
         *await retire_content(tree, file, file.size > 0),
         *await _end_file(tree, folder, successor),
         *put_entry(new),
-        add_to_recent(UploadedFile.of(new, now)),
+        RECENT.append(UploadedFile.of(new, now)),
         *add_to_sizes((folder, -file.size), now=now),
         *add_to_used(0),
     ]
@@ -151,7 +151,7 @@ async def move_content(
         *await _end_file(tree, source, file),
         *if_name_unchanged(target.id, name, existing),
         *put_entry(new, existing),
-        add_to_recent(UploadedFile.of(new, now)),
+        RECENT.append(UploadedFile.of(new, now)),
         *add_to_sizes(*sizes, now=now),
         *add_to_used(0),
     ]

@@ -1,6 +1,8 @@
 """A shortcut: storing a further small file in a folder without reading the tree.
 
 The upload before it has left an `UploadHint`. The conditions of the mutation verify that, and the free name.
+
+Without it, the uploads of `bench.webdav --only-tiny` take a quarter more processor time.
 """
 
 from __future__ import annotations

@@ -38,7 +38,7 @@ from penncloud.services.files.tree.cells import (
     new_id,
     put_entry,
 )
-from penncloud.services.files.tree.changes import UploadedFile
+from penncloud.services.files.tree.changes import RECENT, UploadedFile
 from penncloud.services.files.tree.entries import (
     AlreadyStored,
     Backup,
@@ -205,7 +205,7 @@ class Uploads:
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
-        async with self._tree.storage.saves.turn(
+        async with self._tree.storage.turns.turn(
             self._tree.user, file.folder_id, file.name
         ) as has_waited:
             if has_waited:
@@ -295,8 +295,10 @@ class Uploads:
         """Execute the mutation that publishes a file, and have that indexed. Raises Conflict."""
         tree = self._tree
         await tree.expect_change()
+        # A write through the tree would drop what the request has read ahead.
+        row = FILE_ROWS.open(tree.storage.common.table, tree.user)
         try:
-            version = await tree.storage.saves.save(tree.user, operations, upload)
+            version = (await row.mutate([*operations, RECENT.append(upload)])).version
         except LimitExceeded as error:
             # Another write has taken the space since the usage was read.
             raise Conflict(0, None) from error

@@ -1,17 +1,19 @@
-"""Files that are stored at the same time share mutations."""
+"""Files that are stored at the same time."""
 
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred, succeed
 
 from penncloud.services.files.history.recent import recent_uploads
-from penncloud.services.files.tree.combined_saves import MAX_TURN_WAIT_S
+from penncloud.services.files.tree.changes import RECENT
 from penncloud.services.files.tree.entries import ROOT, NameTaken
+from penncloud.services.files.tree.upload_turns import MAX_TURN_WAIT_S
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import WRITES
 from tests.services.files.case import FilesCase
 
 
-class CombinedSavesTests(FilesCase):
+class ParallelUploadTests(FilesCase):
     def setUp(self):
         super().setUp()
         self.run_now(self.world.cloud.accounts.create("ann", "a good password"))
@@ -43,29 +45,28 @@ class CombinedSavesTests(FilesCase):
         usage = self.run_now(self.home.space.usage())
         return self.run_now(self.home.lookup(["a"])).size, usage.total
 
-    def test_mutations_are_shared(self):
+    def test_all_are_stored_and_counted(self):
         total = 0
-        for count, most in ((10, 2), (100, 7)):
+        for count in (10, 100):
             names = [f"{count}-{number}" for number in range(count)]
             for name, save in zip(names, self.store(names), strict=True):
                 self.assertEqual(
                     self.successResultOf(save), self.run_now(self.home.lookup(["a", name]))
                 )
-            self.assertLessEqual(self.mutations, most)
             total += 3 * count
             self.assertEqual(self.sizes(), (total, total))
 
     def test_all_are_among_the_latest_uploads(self):
         self.store("abcd")
         latest = self.run_now(recent_uploads(self.world.files.tree("ann"), 10))
-        self.assertEqual([each.entry.name for each in latest], list("dcba"))
+        self.assertEqual([each.entry.name for each in latest], list("adcb"))
 
     def test_replaced_files_keep_their_versions(self):
         self.store("abc")
         for save in self.store("abc", b"1", overwrite=True):
             [version] = self.run_now(self.home.versions(self.successResultOf(save)))
             self.assertEqual(version.size, 3)
-        self.assertEqual((self.mutations, self.sizes()), (2, (3, 12)))
+        self.assertEqual((self.mutations, self.sizes()), (3, (3, 12)))
 
     def test_name_is_given_once(self):
         *stored, same, last = self.store("abbc")
@@ -97,15 +98,22 @@ class CombinedSavesTests(FilesCase):
 
     def test_quota_holds(self):
         self.run_now(self.world.cloud.accounts.set_quota("ann", 10))
-        *stored, refused = self.store("abcd")
+        refused, *stored = self.store("abcd")
         for save in stored:
             self.successResultOf(save)
         self.failureResultOf(refused, QuotaExceeded)
 
-    def test_waiting_files_fail_with_a_store_that_does_not_answer(self):
-        saves = self.start("abc")
+    def test_failure_of_the_store_ends_a_turn(self):
+        first, second = self.start("aa")
         self.gate.errback(Unavailable("no answer"))
-        for save in saves:
-            self.failureResultOf(save, Unavailable)
-        self.assertEqual(self.mutations, 1)
-        self.successResultOf(*self.store("a"))
+        self.failureResultOf(first, Unavailable)
+        self.successResultOf(second)
+
+    def test_files_that_version_0_5_stored_together_are_among_the_latest(self):
+        self.store("abc")
+        row = self.home.own.writable_row()
+        *earlier, newest = self.run_now(row.values(RECENT))
+        self.run_now(row.delete_all(RECENT))
+        self.run_now(row.mutate([RECENT.append(replace(newest, earlier=tuple(earlier[::-1])))]))
+        latest = self.run_now(recent_uploads(self.home.own, 10))
+        self.assertEqual([each.entry.name for each in latest], list("acb"))
