@@ -145,14 +145,12 @@ class Messages:
     async def open(self, mailbox: Mailbox[Read], folder_id: str, uid: int) -> ParsedMessage:
         """Read and parse a message. Raises MessageNotFound."""
         message = await self.find(mailbox, folder_id, uid)
-        await self._slots.acquire()
         try:
-            raw = await self._mail.bodies.read_all(message.entry.id, MAX_PARSED_BYTES)
-            return await self._environment.run_in_thread(_parse, message, raw)
+            async with self._slots:
+                raw = await self._mail.bodies.read_all(message.entry.id, MAX_PARSED_BYTES)
+                return await self._environment.run_in_thread(_parse, message, raw)
         except NoSuchMessage as error:
             raise MessageNotFound from error
-        finally:
-            self._slots.release()
 
     async def without_copies(
         self, mailbox: Mailbox[Read], thread: Sequence[MailboxMessage], opened: ParsedMessage

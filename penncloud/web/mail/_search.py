@@ -5,17 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from penncloud.platform.i18n import message_of, reader_locale, tr
+from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
 from penncloud.services.mail.mailbox.unread_counts import shown_overview
-from penncloud.services.mail.search.query import (
-    MAX_ADDRESSES,
-    Circumstances,
-    mentions_me,
-    parse_query,
-)
+from penncloud.services.mail.search.query import parse_query
+from penncloud.services.mail.search.results import reader_circumstances
 from penncloud.services.mail.search.searcher import SearchResult
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -37,11 +33,8 @@ class SearchPages(MailPages):
         problem = ""
         notes: Sequence[str] = ()
         now = int(self._context.environment.now())
-        addresses: Sequence[str] = ()
-        if mentions_me(text):
-            addresses = await self._cloud.mail.addresses.sender_addresses(mailbox.name)
-        circumstances = Circumstances(
-            now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES]), *reader_locale.get()
+        circumstances = await reader_circumstances(
+            self._cloud.mail.addresses, mailbox.name, text, now, str(time_zone(request))
         )
         if text.strip():
             search = self._cloud.mail.searcher(mailbox)

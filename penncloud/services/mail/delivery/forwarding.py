@@ -169,10 +169,8 @@ class Forwarding:
         actions = self._forwarders.pop(owner, None)
         if actions is not None:
             self._owners[owner] = False
-            address, held = (
-                f"{owner}@{self._delivery.addresses.domain}",
-                mailbox_reference("inbox", owner),
-            )
+            address = f"{owner}@{self._delivery.addresses.domain}"
+            held = mailbox_reference("inbox", owner)
             is_passed = await self._delivery.addresses.can_forward(owner) and await self._pass_on(
                 address, actions.forward_to, path, held, owner=owner, has_copy=actions.keeps_copy
             )

@@ -51,9 +51,8 @@ class DetachedParts:
         for name in (message, part):
             directory = directory.directories.get(name) if directory else None
         files = directory.files.values() if directory else ()
-        return next(
-            (each for each in files if not each.name.startswith((".DS_", "._"))), None
-        ), False
+        contents = (each for each in files if not each.name.startswith((".DS_", "._")))
+        return next(contents, None), False
 
 
 def read_emlx(

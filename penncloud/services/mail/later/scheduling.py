@@ -73,9 +73,8 @@ class _Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     send_at: float
     sender: str
     recipients: tuple[str, ...]
-    revocation: (
-        bytes  # the account's `revocation_id`. A server of 0.4 revokes without ending plans.
-    )
+    # The account's `revocation_id`. A server of 0.4 revokes without ending plans.
+    revocation: bytes
     claimed: float | None = None  # when the job began to send it
     end: str | None = None  # why it returns to Drafts; empty if the user has cancelled it
     end_wording: Wording | None = None

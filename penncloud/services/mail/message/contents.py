@@ -266,12 +266,8 @@ class _Reader:
                 _merge(contents, item, self._nested(signed, depth), self._budget)
                 return
         elif part.content_type == UNSPLIT:
-            _merge(
-                contents,
-                item,
-                self._nested(converted_parts.to_mime(item.source, part), depth),
-                self._budget,
-            )
+            inner = self._nested(converted_parts.to_mime(item.source, part), depth)
+            _merge(contents, item, inner, self._budget)
             return
         else:
             if _is_read_in_place(part):

@@ -111,16 +111,9 @@ class _Writer:
             url = unescape(url).strip()
             text = self.line[start:].strip()
             address = url.removeprefix("mailto:")
-            if (
-                text
-                and is_harmless(url)
-                and text.rstrip("/")
-                not in (
-                    address,
-                    address.rstrip("/"),
-                    re.sub("^(?:https?://|tel:)", "", address).rstrip("/"),
-                )
-            ):
+            short = re.sub("^(?:https?://|tel:)", "", address)
+            shows_address = text.rstrip("/") in (address.rstrip("/"), short.rstrip("/"))
+            if text and is_harmless(url) and not shows_address:
                 self.line = f"{self.line.rstrip()} <{address}>"
         if name not in _BLOCKS:
             return

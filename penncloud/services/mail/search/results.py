@@ -86,17 +86,11 @@ class MailResults:
         self, access: MailboxAccess, text: str, zone: str, before: Document | None, limit: int
     ) -> SearchResult | BadQuery:
         """Return the error, because a folder need not be in each mailbox."""
-        addresses = (
-            await self._addresses.sender_addresses(access.owner) if mentions_me(text) else ()
-        )
-        now = int(self._common.environment.now())
+        now = self._common.environment.now()
+        circumstances = await reader_circumstances(self._addresses, access.owner, text, now, zone)
         try:
-            query = parse_query(
-                text,
-                Circumstances(now, zone, tuple(addresses[:MAX_ADDRESSES]), *reader_locale.get()),
-            )
-            search = MailSearch(access.mailbox)
-            return await search.search(query, before=before, limit=limit)
+            query = parse_query(text, circumstances)
+            return await MailSearch(access.mailbox).search(query, before=before, limit=limit)
         except BadQuery as error:
             return error
 
@@ -120,3 +114,11 @@ class MailResults:
             place = Listed.of((place, access.owner), " · ")
         title = entry.subject or tr("(no subject)")
         return Result(MAIL.name, title, url, snippet(entry.snippet, query), place, entry.date)
+
+
+async def reader_circumstances(
+    addresses: LocalAddresses, owner: str, text: str, now: float, zone: str
+) -> Circumstances:
+    """Return the circumstances of a search that the present reader has entered for a mailbox."""
+    own = await addresses.sender_addresses(owner) if mentions_me(text) else ()
+    return Circumstances(int(now), zone, tuple(own[:MAX_ADDRESSES]), *reader_locale.get())

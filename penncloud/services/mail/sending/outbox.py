@@ -38,6 +38,7 @@ from penncloud.services.mail.addresses.destinations import (
     named_owners,
     owners_of,
 )
+from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.delivery.forwarding import Origin, count_waiting
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox.additions import NewEntry
@@ -133,6 +134,10 @@ class Outbox:
     max_bytes: int = Cluster().max_message_bytes
     max_recipients_per_day: int = 0
 
+    @property
+    def addresses(self) -> LocalAddresses:
+        return self._local_delivery.addresses
+
     async def send(self, token: str, submission: Submission) -> bool:
         """Send a message. Return False if the user has sent a message with this token before.
 
@@ -164,9 +169,6 @@ class Outbox:
         """Return whether a message has been accepted, but not processed."""
         return await self._queue.has(submission_id(user, token))
 
-    async def sending_group(self, user: str, sender: str) -> str:
-        return await self._local_delivery.addresses.sending_group(user, sender)
-
     async def count_waiting(self, item: Item) -> Item:
         return await count_waiting(self._local_delivery.mailbox, item)
 
@@ -197,7 +199,7 @@ class Outbox:
         Raises UnknownRecipients, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
         """
         addresses = self._complete(recipients)
-        group = await self.sending_group(user, sender)
+        group = await self.addresses.sending_group(user, sender)
         await self._local_delivery.quotas.check(group or user)
         local, external = await self._classify(user, addresses)
         domains = {address.domain for address in external}
@@ -302,9 +304,9 @@ class Outbox:
         item_id = submission_id("", token or message_id)
         references = [queue_reference(item_id)]
         lists: tuple[str, ...] = ()
-        if not self._local_delivery.addresses.is_local(recipient):
+        if not self.addresses.is_local(recipient):
             references.append(queue_reference(f"{item_id}.0"))
-        elif (found := await self._local_delivery.addresses.resolve(recipient)).admits(Author()):
+        elif (found := await self.addresses.resolve(recipient)).admits(Author()):
             references += [mailbox_reference("inbox", each.user) for each in found.recipients]
             lists = _lists({recipient: found})
         async for piece in content:
@@ -332,6 +334,7 @@ class Outbox:
         if item.group or (item.user and item.keeps_copy):
             await self._keep_copy(item, summary)
         addresses = [parse_address(recipient.address) for recipient in item.recipients]
+        local = list(filter(self.addresses.is_local, addresses))
         author = f"{item.user}@{self._local_delivery.domain}" if item.user else ""
         token = f"submission-{item.id}"
         inbox = NewEntry(token, item.message_id, summary, item.sender, author=author)
@@ -342,22 +345,13 @@ class Outbox:
         vacations: Mapping[str, Vacation] = {}
         left: Sequence[str] = ()
         known: Resolved = {}
-        resolve = partial(self._local_delivery.addresses.resolve, known=known)
+        resolve = partial(self.addresses.resolve, known=known)
         inbox = evolve(inbox, delivered_to=await self._delivered_to(addresses, names, known))
         if summary.has_calendar:
-            local = [
-                await resolve(x) for x in addresses if self._local_delivery.addresses.is_local(x)
-            ]
-            inbox = evolve(inbox, named=named_owners(local))
+            inbox = evolve(inbox, named=named_owners([await resolve(each) for each in local]))
         lists = {each: (await resolve(parse_address(each))).outside for each in item.lists}
-        origin = Origin(
-            Author(item.user),
-            is_own=True,
-            daily_limit=self.max_recipients_per_day
-            if item.daily_limit is None
-            else item.daily_limit,
-            counted=sum(map(self._local_delivery.addresses.is_local, addresses)),
-        )
+        limit = self.max_recipients_per_day if item.daily_limit is None else item.daily_limit
+        origin = Origin(Author(item.user), is_own=True, daily_limit=limit, counted=len(local))
         try:
             vacations = await self._local_delivery.receive(
                 sorted(names), inbox, origin, lists, item.reference
@@ -367,7 +361,7 @@ class Outbox:
         await self.returning_mail.remember(item, addresses, summary, head)
         by_domain: dict[str, list[Recipient]] = {}
         for address in addresses:
-            if not self._local_delivery.addresses.is_local(address):
+            if not self.addresses.is_local(address):
                 by_domain.setdefault(address.domain, []).append(Recipient(str(address)))
         now = self._environment.now()
         successors = [
@@ -400,7 +394,7 @@ class Outbox:
 
         After a failure, `owners` includes those to whom a recipient forwards. They must not learn of a Bcc.
         """
-        addresses = self._local_delivery.addresses
+        addresses = self.addresses
         local = {comparable(str(each)): each for each in recipients if addresses.is_local(each)}
         is_single = len(local) == 1
         others = [x for x in owners if not local.pop(comparable(f"{x}@{addresses.domain}"), None)]
@@ -469,10 +463,10 @@ class Outbox:
         external: list[Address] = []
         known: Resolved = {}
         for address in addresses:
-            if not self._local_delivery.addresses.is_local(address):
+            if not self.addresses.is_local(address):
                 external.append(address)
                 continue
-            local[address] = found = await self._local_delivery.addresses.resolve(address, known)
+            local[address] = found = await self.addresses.resolve(address, known)
             if not found.is_active:
                 unknown.append(str(address))
             elif not found.admits(Author(user)):
@@ -526,7 +520,7 @@ class SubmittedMessage:
     async def set_author(self, address: str) -> None:
         """Tell the address in the field From. It decides which mailbox keeps the copy."""
         if address != self.sender:
-            self.group = await self._outbox.sending_group(self.user, address)
+            self.group = await self._outbox.addresses.sending_group(self.user, address)
 
     async def send(self, token: str) -> bool:
         """Send the complete message, see `Outbox.send`."""
