@@ -14,7 +14,7 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.settings.filters import Filter
 from penncloud.services.mail.settings.mail_settings import MailSettings, change_settings
-from penncloud.services.mail.storage.tombstones import MessageExpired
+from penncloud.services.mail.storage.bodies import MessageExpired
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import WRITES
 from tests.services.mail.world import MailWorld

@@ -27,8 +27,12 @@ from penncloud.services.mail.sending.outbox import (
     max_attachment_bytes,
 )
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyRecipients, TooManyToday
-from penncloud.services.mail.storage.bodies import INLINE_BYTES, NoSuchMessage
-from penncloud.services.mail.storage.tombstones import KEEP_S, MessageExpired
+from penncloud.services.mail.storage.bodies import (
+    INLINE_BYTES,
+    TOMBSTONE_S,
+    MessageExpired,
+    NoSuchMessage,
+)
 from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.services.mail.upkeep.garbage_collector import STALE_S
 from penncloud.store.table import MutationResult, PutCell, Unavailable
@@ -336,7 +340,7 @@ class OutboxTests(TestCase):
         self.assertEqual(await garbage_collector.collect(), 1)
         self.assertEqual(world.rows(b"message/"), [b"message/" + kept.entry.id.encode()])
         self.assertEqual(world.rows(b"blob/") + world.rows(b"mail-intents/"), [])
-        world.clock.advance(KEEP_S)
+        world.clock.advance(TOMBSTONE_S)
         await garbage_collector.collect()
         self.assertEqual(world.rows(b"queue/"), [])
 
@@ -458,7 +462,7 @@ class SlowWriterTests(TestCase):
         box = world.local_delivery.mailbox("bob")
         await clean_up(box)
         self.assertIn(tombstone, world.table.columns(b"mail/bob"))
-        world.clock.advance(KEEP_S)
+        world.clock.advance(TOMBSTONE_S)
         await clean_up(box)
         self.assertNotIn(tombstone, world.table.columns(b"mail/bob"))
 

@@ -46,8 +46,7 @@ from penncloud.services.mail.queue.items import (
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyToday
 from penncloud.services.mail.settings.filters import Actions
 from penncloud.services.mail.settings.mail_settings import Vacation
-from penncloud.services.mail.storage.bodies import Bodies
-from penncloud.services.mail.storage.tombstones import MessageExpired
+from penncloud.services.mail.storage.bodies import Bodies, MessageExpired
 
 # A message with more Received fields is not forwarded. This ends loops through servers that remove
 # Delivered-To.

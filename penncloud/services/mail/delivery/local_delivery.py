@@ -52,8 +52,7 @@ from penncloud.services.mail.settings.mail_settings import (
     Vacation,
     read_settings,
 )
-from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
-from penncloud.services.mail.storage.tombstones import MessageExpired
+from penncloud.services.mail.storage.bodies import Bodies, MessageExpired, NoSuchMessage
 from penncloud.store.table import SubOperation, Unavailable
 
 # The calendar part precedes the attachments.

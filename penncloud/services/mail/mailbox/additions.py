@@ -27,7 +27,7 @@ from penncloud.services.mail.mailbox.row import LATER, MailboxRow
 from penncloud.services.mail.mailbox.threads import Threads, new_thread
 from penncloud.services.mail.message.mime import Structure
 from penncloud.services.mail.message.summary import Summary
-from penncloud.services.mail.storage.tombstones import TOMBSTONES, MessageExpired
+from penncloud.services.mail.storage.bodies import TOMBSTONES, MessageExpired
 from penncloud.store.table import Conflict, StorageFailed, SubOperation, Unavailable
 
 # Messages that are delivered or imported at once. One mutation may have 256 sub-operations.

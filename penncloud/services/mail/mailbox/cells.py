@@ -31,7 +31,7 @@ from penncloud.services.base.records import (
 )
 from penncloud.services.base.text_index.segments import SEGMENT_CELLS
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, Folder
-from penncloud.services.mail.storage.tombstones import TOMBSTONE_CELLS
+from penncloud.services.mail.storage.bodies import TOMBSTONE_CELLS
 from penncloud.store.table import AddToCell, MutationResult, SubOperation
 
 # Kinds of references from a mailbox to a body: "inbox" for received and imported mail in any folder, "sent"

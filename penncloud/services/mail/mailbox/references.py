@@ -21,8 +21,7 @@ from penncloud.services.mail.mailbox.cells import (
     reference_kind,
 )
 from penncloud.services.mail.mailbox.row import MailboxClosed, MailboxRow
-from penncloud.services.mail.storage.bodies import Bodies
-from penncloud.services.mail.storage.tombstones import TOMBSTONES
+from penncloud.services.mail.storage.bodies import TOMBSTONES, Bodies
 
 RELEASED: Final = MAILBOX_ROWS.columns(
     "released/ID/REFERENCE",

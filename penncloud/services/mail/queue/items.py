@@ -37,7 +37,7 @@ from penncloud.platform.i18n import tr, trn
 from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.idempotency import DAY_AND_ID, day_of, days_with_marks
 from penncloud.services.base.records import MARK, TEXT, Column, Row, RowKind, hex_digits, json_of
-from penncloud.services.mail.storage.tombstones import (
+from penncloud.services.mail.storage.bodies import (
     TOMBSTONE_CELLS,
     TOMBSTONES,
     MessageExpired,

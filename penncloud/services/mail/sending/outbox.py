@@ -7,7 +7,7 @@
 
 The message is accepted with step 2. If this server fails afterwards, another one processes the submission
 when its lease has expired; each part of step 3 can be repeated. If step 2 comes so late that the body has
-been deleted as garbage, it fails and the user has to send the message again (see `tombstones`).
+been deleted as garbage, it fails and the user has to send the message again (see `bodies`).
 
 For messages that can be undone, mail servers do step 3 after a delay, and `Drafts.undo_send` cancels it.
 """
@@ -63,8 +63,7 @@ from penncloud.services.mail.sending.vacation import VacationReplies
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyRecipients
 from penncloud.services.mail.settings.mail_settings import SenderNames, Vacation
 from penncloud.services.mail.sharing.teamwork import mark_originals, record_sent
-from penncloud.services.mail.storage.bodies import Bodies, BodyWriter
-from penncloud.services.mail.storage.tombstones import MessageExpired
+from penncloud.services.mail.storage.bodies import Bodies, BodyWriter, MessageExpired
 from penncloud.store.table import Conflict
 
 # Recipients of one message.

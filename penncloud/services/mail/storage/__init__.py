@@ -1,1 +1,1 @@
-"""The `bodies` of messages, stored once for all mailboxes and the queue, and their `tombstones`."""
+"""The `bodies` of messages, stored once for all mailboxes and the queue, and their tombstones."""

@@ -2,27 +2,35 @@
 
 A message is written in this order: the content, `body` with the references in one mutation, and the entries
 of the mailboxes and the queue. Before that, a server stores one intent for its next messages, and deletes
-it when all of them are complete. So after a crash the garbage collector finds unused bodies. See
-`tombstones` for writers that are slower than the collector.
+it when all of them are complete. So after a crash the garbage collector finds unused bodies.
 
 A reference is released after its entry has been deleted. The mutation that deletes the entry adds a mark, so
 that an interrupted release is repeated. Releasing the last reference deletes the body.
 
 References are named cells, because adding or deleting one twice is harmless, whereas a counter would be wrong
 after a crash. Intents are checked after a day, and tombstones are kept for a month.
+
+Tombstones stop writers that are slower than the collector from referring to a deleted body.
+The body of a message and the references to it are in different rows. Before the garbage collector deletes a
+body because its writer seems to have crashed, it puts a tombstone `given-up/MESSAGE` into each row that the
+message was written for, and then checks whether the row refers to the message. A mutation that adds a
+reference requires that there is no tombstone. So either the collector finds the reference and keeps the body,
+or the reference is not added and the sender is asked to send the message again. This does not depend on
+clocks.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
-from typing import Final
+from typing import ClassVar, Final
 
 import msgspec
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -30,14 +38,22 @@ from penncloud.services.base.records import (
     BYTES,
     MARK,
     TEXT,
+    Layout,
     Row,
     RowKind,
     Slot,
     hex_digits,
     json_of,
 )
-from penncloud.services.mail.storage.tombstones import MessageExpired
 from penncloud.store.table import Conflict, Table
+
+# Tombstones are kept until this time after the message was created. No writer is slower.
+TOMBSTONE_S: Final = 30 * 86_400.0
+
+TOMBSTONE_CELLS: Final = Layout()
+TOMBSTONES: Final = TOMBSTONE_CELLS.columns(
+    "given-up/ID", MARK, "a tombstone: this message can no longer be added"
+)
 
 # Larger contents are stored as blobs.
 INLINE_BYTES: Final = 64 * 1024
@@ -52,6 +68,15 @@ _INTENT_S: Final = 3600.0
 # Up to so many bytes, reading the beginning of a cell is faster than reading all of it.
 _MAX_CUT_BYTES: Final = 8 * 1024
 _ID_CHARS: Final = 35
+
+
+class MessageExpired(PennCloudError):
+    """Writing the message took so long that its body was deleted. It has to be sent again."""
+
+    retryable: ClassVar[bool] = True
+
+    def __init__(self) -> None:
+        super().__init__(tr("writing the message took too long; please send it again"))
 
 
 class Body(msgspec.Struct, frozen=True):
@@ -341,3 +366,9 @@ def _message_id(prefix: str, number: int) -> str:
 
 def _intent_row(table: Table, prefix: str) -> Row:
     return INTENT_ROWS.open(table, str(int(prefix[-2:], 16) % INTENT_SHARDS))
+
+
+async def delete_old_tombstones(row: Row, now: float) -> None:
+    """Delete the tombstones of a row that are older than `TOMBSTONE_S`. `now` is in Unix seconds."""
+    # The ids of messages begin with the time of their creation, see `Bodies`.
+    await row.delete_all(TOMBSTONES.before(f"{max(0, int((now - TOMBSTONE_S) * 1000)):011x}"))

@@ -25,7 +25,7 @@ from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.sent_records import SENT_RECORDS, SentRecords
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.sending_limits import AUTO_REPLIED, SendingLimits
-from penncloud.services.mail.storage.tombstones import TOMBSTONES, delete_old_tombstones
+from penncloud.services.mail.storage.bodies import TOMBSTONES, delete_old_tombstones
 
 # Programs that were offline for longer have to compare all messages.
 _KEEP_CHANGES_S: Final = 30 * 86400.0

@@ -30,10 +30,10 @@ from penncloud.services.mail.storage.bodies import (
     INTENT_SHARDS,
     INTENTS,
     Bodies,
+    delete_old_tombstones,
     ids_of_intent,
     is_single,
 )
-from penncloud.services.mail.storage.tombstones import delete_old_tombstones
 from penncloud.store.table import Table, Unavailable
 
 # After this time, the writer of a message has probably crashed.
