@@ -33,6 +33,7 @@ from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.legacy import UnindexedRights
 from penncloud.services.identity.locales import Locales
 from penncloud.services.identity.logins.authentication import Authenticator
 from penncloud.services.identity.logins.passkeys import Passkeys
@@ -112,14 +113,7 @@ class Common:
         )
         self.sessions = Sessions(table, environment, self.http.session_hours * 3600)
         self.groups = Groups(table, self.accounts, self.jobs, self.migrations, self.features)
-        self.grants = Grants(
-            table,
-            environment,
-            self.accounts,
-            self.groups,
-            self.features,
-            migrations=self.migrations,
-        )
+        self.grants = Grants(table, environment, self.accounts, self.groups, self.features)
         self.invitations = Invitations(table, environment)
         self.oidc_links = OidcLinks(
             table,
@@ -168,6 +162,9 @@ class Common:
                 self.revocations,
                 self.ways_in,
                 cluster.domains,
+                UnindexedRights(
+                    self.accounts, self.groups, self.grants, self.migrations, self.features
+                ),
             ),
         ]
 

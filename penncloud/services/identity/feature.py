@@ -35,6 +35,7 @@ from penncloud.services.identity.groups import (
     find_group,
 )
 from penncloud.services.identity.invitations import INVITATION_ROW, Invitations
+from penncloud.services.identity.legacy import UnindexedRights
 from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE
 from penncloud.services.identity.logins.app_logins import APP_LOGIN_ROW, delete_app_logins
 from penncloud.services.identity.logins.authentication import Authenticator
@@ -88,6 +89,7 @@ class IdentityFeature(Feature):
     _revocations: Revocations
     _ways_in: WaysIn
     _domains: Sequence[str]
+    _unindexed: UnindexedRights
 
     def notification_source(self) -> Source:
         return AccessNotifications(self._grants.audiences)
@@ -107,16 +109,12 @@ class IdentityFeature(Feature):
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {INDEX_MEMBERSHIPS: self._index, INDEX_PEOPLE: self._people.follow}
+        return {INDEX_MEMBERSHIPS: self._unindexed.index, INDEX_PEOPLE: self._people.follow}
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
         return await _find_people(self._people, self._domains, query, limit)
-
-    async def _index(self, owner: str) -> None:
-        await self._groups.follow(owner)
-        await self._grants.index_given(owner)
 
     async def group_changed(self, name: str) -> None:
         await self._people.follow(name)
@@ -145,7 +143,9 @@ class IdentityFeature(Feature):
             await self._groups.delete(owner)
         # Members' mounts are found through the grants to their group.
         await self._groups.follow(owner)
-        await self._grants.delete(owner, is_group=is_group)
+        if not is_group:
+            await self._unindexed.revoke(owner)
+        await self._grants.delete(owner)
         await self._accounts.delete(owner)
         await self._people.follow(owner)
 

@@ -5,7 +5,7 @@ An owner is a user or a group. A feature names what can be shared, its *items*, 
 
 A grant is one cell of its owner, so one mutation revokes it. A group is written as `@NAME` there, which lets
 one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
-find the grant. It is written first. Version 0.3, which grants only to users, writes none.
+find the grant. It is written first. For the grants that version 0.3 has left without one, see `legacy`.
 
 A grant gives nothing to a member who has made or saved it for a group, not even through another group.
 Otherwise, that member would keep access after leaving. For everybody else it stays.
@@ -25,14 +25,13 @@ from itertools import compress
 from typing import Any, Final, TypeVar
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.concurrency import both, gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Feature
-from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import (
     MARK,
     TEXT,
@@ -59,7 +58,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.audiences import AUDIENCE, Audiences
-from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
+from penncloud.services.identity.groups import Groups, find_group, group_members
 from penncloud.services.identity.rows import GROUP_ROW, Group
 from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation, Table
 
@@ -192,28 +191,18 @@ class Access:
         )
 
 
+@frozen
 class Grants:
     """All grants. `feature` is the name of one. Every method raises Unavailable.
 
     The methods that change grants do not check who asks: that needs `Right.MANAGE`.
     """
 
-    def __init__(
-        self,
-        table: Table,
-        environment: Environment,
-        accounts: Accounts,
-        groups: Groups,
-        features: Sequence[Feature],
-        *,
-        migrations: Migrations,
-    ) -> None:
-        self._table = table
-        self._environment = environment
-        self._accounts = accounts
-        self._groups = groups
-        self._migrations = migrations
-        self._features = features
+    _table: Table
+    _environment: Environment
+    _accounts: Accounts
+    _groups: Groups
+    _features: Sequence[Feature]
 
     @property
     def audiences(self) -> Audiences:
@@ -221,14 +210,7 @@ class Grants:
 
     def through(self, table: Table) -> Grants:
         """Return the same grants, which are read and changed through a view of the table."""
-        return Grants(
-            table,
-            self._environment,
-            self._accounts,
-            self._groups,
-            self._features,
-            migrations=self._migrations,
-        )
+        return evolve(self, table=table)
 
     def cells_of_right(
         self, feature: str, item: str, user: str
@@ -461,7 +443,7 @@ class Grants:
                 await row.mutate([*stored.replace(None), *_set_limits(limits, name, NO_TERMS)])
                 await self._index(grant.grantee).delete(_RECEIVED[feature, grant.owner, grant.item])
                 if await row.read(stored.column):  # It has just been given again.
-                    await self._add_to_index(feature, grant)
+                    await self.add_to_index(feature, grant)
 
     async def revoke(self, feature: str, owner: str, item: str, grantee: str) -> None:
         """End a grant to a user or group. Revoking it again is no error."""
@@ -500,25 +482,12 @@ class Grants:
             await self._index(grant.grantee).delete(_RECEIVED[feature, owner, grant.item])
             await row.delete(given[grant.item, _stored_name(grant)])
 
-    async def index_given(self, owner: str) -> None:
-        """Write the index cells for the grants that an owner may have given in version 0.3."""
-        for feature in self._features:
-            if feature.grant_rows is not None:
-                for grant in await self.given(feature.name, owner):
-                    await self._add_to_index(feature.name, grant)
-
-    async def delete(self, name: str, *, is_group: bool = False) -> None:
+    async def delete(self, name: str) -> None:
         """Delete all grants from and to a user or group, in all features."""
-        is_indexed = is_group or await self._migrations.is_done(INDEX_MEMBERSHIPS)
         for feature in self._features:
             await self.delete_given(feature.name, name)
             for owner, item in await self._indexed(feature.name, name):
                 await self.revoke(feature.name, owner, item, name)
-            if feature.grant_rows is not None and not is_indexed:
-                async for owner in self._accounts.names():
-                    for grant in await self.given(feature.name, owner):
-                        if grant.grantee == name:
-                            await self.revoke(feature.name, owner, grant.item, name)
         await GRANT_ROWS.open(self._table, name).delete_all()
 
     async def stamp(self, feature: str, owner: str, item: str) -> str:
@@ -599,14 +568,14 @@ class Grants:
         return await self._index(grantee).keys(_RECEIVED.under(feature))
 
     async def _put(self, feature: str, grant: Grant, *, had_limits: bool = False) -> None:
-        await self._add_to_index(feature, grant)
+        await self.add_to_index(feature, grant)
         row, given = self._open(feature, grant.owner)
         if given is INLINE_GRANTS and (had_limits or grant.terms.expires or grant.terms.denied):
             await _write_with_limits(row, grant.item, _stored_name(grant), grant)
         else:
             await row.put(given[grant.item, _stored_name(grant)], grant)
 
-    async def _add_to_index(self, feature: str, grant: Grant) -> None:
+    async def add_to_index(self, feature: str, grant: Grant) -> None:
         if not grant.audience:
             await self._index(grant.grantee).mark(_RECEIVED[feature, grant.owner, grant.item])
 

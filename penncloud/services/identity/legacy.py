@@ -1,0 +1,42 @@
+"""The grants and memberships of version 0.3, which writes no indexes, and grants only to users."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.migrations import Migrations
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.grants import Grants
+from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups
+
+
+@frozen
+class UnindexedRights:
+    _accounts: Accounts
+    _groups: Groups
+    _grants: Grants
+    _migrations: Migrations
+    _features: Sequence[Feature]
+
+    async def index(self, owner: str) -> None:
+        """Run the migration `INDEX_MEMBERSHIPS`."""
+        await self._groups.follow(owner)
+        for feature in self._feature_names():
+            for grant in await self._grants.given(feature, owner):
+                await self._grants.add_to_index(feature, grant)
+
+    async def revoke(self, user: str) -> None:
+        """Until the migration is done, search all accounts for the grants to a user, and end them."""
+        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
+            return
+        for feature in self._feature_names():
+            async for owner in self._accounts.names():
+                for grant in await self._grants.given(feature, owner):
+                    if grant.grantee == user:
+                        await self._grants.revoke(feature, owner, grant.item, user)
+
+    def _feature_names(self) -> list[str]:
+        return [each.name for each in self._features if each.grant_rows is not None]
