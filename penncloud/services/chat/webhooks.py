@@ -7,7 +7,6 @@ and a secret, of which only a hash is stored.
 
 from __future__ import annotations
 
-import hashlib
 import hmac
 import re
 from collections.abc import AsyncIterator
@@ -41,6 +40,7 @@ from penncloud.services.chat.slack.payloads import MAX_SHOWN_CHARACTERS, read_me
 from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import find_unrevoked
+from penncloud.services.identity.credentials import hash_token
 from penncloud.services.identity.logins.requesters import Requester, account_for
 
 MAX_WEBHOOKS: Final = 50
@@ -119,7 +119,7 @@ class Webhooks:
             await self._lists.note_author(access.user, channel.id)
         webhook_id, secret = (self._environment.entropy(size).hex() for size in (4, 16))
         stored = StoredWebhook(
-            webhook_id, name, access.user, self._environment.now(), _hash(secret)
+            webhook_id, name, access.user, self._environment.now(), hash_token(secret)
         )
         row = editor.writable_row()
         await row.put(WEBHOOKS[webhook_id], stored)
@@ -160,7 +160,7 @@ class Webhooks:
             raise NoSuchWebhook
         channel_id, webhook_id, secret = parts.groups()
         stored = await self._get(channel_id, webhook_id)
-        if not hmac.compare_digest(stored.secret_hash, _hash(secret)):
+        if not hmac.compare_digest(stored.secret_hash, hash_token(secret)):
             raise NoSuchWebhook
         return await self._sender(channel_id, stored)
 
@@ -222,7 +222,3 @@ class Webhooks:
 
 def _public(stored: StoredWebhook) -> Webhook:
     return Webhook(stored.id, stored.name, stored.creator, utc_time(stored.created))
-
-
-def _hash(secret: str) -> str:
-    return hashlib.sha256(secret.encode()).hexdigest()

@@ -5,6 +5,7 @@ The modules in `logins` create and check them. `accounts` ends them in the mutat
 
 from __future__ import annotations
 
+import hashlib
 from typing import Final
 
 import msgspec
@@ -97,3 +98,8 @@ REVOCATION_ID: Final = USER_ROWS.column(
 REVOKING: Final = USER_ROWS.column(
     "revoking", json_of(bool), "exists during a revocation; `true` if that also ends forwarding"
 )
+
+
+def hash_token(token: str) -> str:
+    """Return what is stored of a random token. Nobody can guess one, so a SHA-256 is enough."""
+    return hashlib.sha256(token.encode()).hexdigest()

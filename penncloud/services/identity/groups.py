@@ -22,12 +22,14 @@ from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.formats.addresses import comparable, parse_address
 from penncloud.services.identity.accounts import (
+    Account,
     Accounts,
     BadName,
     NameTaken,
     NoSuchAccount,
     check_not_foreign,
     check_not_reserved,
+    find_account,
     get_account,
     is_valid_name,
 )
@@ -84,6 +86,11 @@ class GroupChanges(TypedDict, total=False):
 async def find_group(table: Table, name: str) -> Group | None:
     """Return the group with this name, or None. Raises Unavailable."""
     return await GROUP_ROW.open(table).get(GROUPS[name]) if is_valid_name(name) else None
+
+
+async def find_owner(table: Table, name: str) -> Account | Group | None:
+    """Return the user or group with this name, or None. Raises Unavailable."""
+    return await find_account(table, name) or await find_group(table, name)
 
 
 async def group_members(table: Table, name: str) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.secrets import Held
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_owner
 from penncloud.services.identity.logins.secrets import tell_of_theft
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.store.table import Table
@@ -111,8 +111,7 @@ class LinkAdministration:
 
     async def following(self, position: str, limit: int, owner: str = "") -> list[LinkInfo]:
         """Return the first links behind a `position`, of all owners or one. Raises NoSuchAccount."""
-        table = self._table
-        if owner and not (await find_account(table, owner) or await find_group(table, owner)):
+        if owner and not await find_owner(self._table, owner):
             raise NoSuchAccount(tr("There is no user or group {owner}.", owner=owner))
         pages = await gather(each.following(position, limit, owner) for each in self._sources)
         return sorted((x for page in pages for x in page), key=lambda x: x.position)[:limit]

@@ -19,9 +19,8 @@ from penncloud.platform.i18n import Listed, Size, tr
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import USED, Column, RowKind, Slot
-from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.cloud_settings import CloudSettings
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_owner
 from penncloud.store.table import Conflict, LimitExceeded, PutCell, SubOperation, Table
 from penncloud.store.wire.limits import MAX_COUNTER
 
@@ -113,7 +112,7 @@ class Quotas:
 
     async def quota(self, owner: str) -> int:
         """Return the bytes that an owner may store; 0 is no limit."""
-        found = await find_account(self._table, owner) or await find_group(self._table, owner)
+        found = await find_owner(self._table, owner)
         if found is None or found.quota is None:
             return await self._settings.default_quota_bytes()
         return found.quota
@@ -146,7 +145,7 @@ class Quotas:
     async def can_store(self, owner: str, quota: int | None, size_bytes: int) -> bool:
         """Return whether so much can be added, see `Usage.can_store`. `quota` is that of the account."""
         quota = await self._settings.default_quota_bytes() if quota is None else quota
-        return not quota or self._usage(await self._parts(owner), quota).can_store(size_bytes)
+        return not quota or (await self.usage_within(owner, quota)).can_store(size_bytes)
 
     @retry_on_conflict
     async def write(self, kind: RowKind, owner: str, cells: Mapping[Column[_V], _V | None]) -> int:

@@ -39,13 +39,14 @@ from penncloud.services.identity.accounts import (
     get_account,
     is_valid_name,
 )
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.identity.rows import (
     ADMINISTRATOR_DELETED,
     DELETION_ROW,
     DELETIONS,
     TAGS,
     Deletion,
+    Group,
     Stage,
     is_reserved,
 )
@@ -381,23 +382,20 @@ class Deletions:
         check_not_foreign(heir, DeletionRefused)
         if heir == name:
             raise DeletionRefused(tr("{name} cannot receive its own data.", name=name))
-        if heir in leaving and (
-            await self._accounts.exists(heir) or await find_group(self._table, heir)
-        ):
+        if heir in leaving and await find_owner(self._table, heir):
             raise DeletionRefused(
                 tr("{heir} is being deleted, and cannot receive the data.", heir=heir)
             )
         await self._check_transfer(name, heir)
 
     async def _check_transfer(self, name: str, heir: str) -> None:
-        account = await self._accounts.get(heir)
-        if account is None:
-            group = await find_group(self._table, heir)
-            if group is None:
-                raise DeletionRefused(
-                    tr("There is no account {heir} that could receive the data.", heir=heir)
-                )
-            if not group.has_folder:
+        receiver = await find_owner(self._table, heir)
+        if receiver is None:
+            raise DeletionRefused(
+                tr("There is no account {heir} that could receive the data.", heir=heir)
+            )
+        if isinstance(receiver, Group):
+            if not receiver.has_folder:
                 raise DeletionRefused(
                     tr(
                         "The group {heir} has no team folder that could receive the files. Give it one on its"
@@ -405,7 +403,7 @@ class Deletions:
                         heir=heir,
                     )
                 )
-        elif account.disabled:
+        elif receiver.disabled:
             raise DeletionRefused(
                 tr(
                     "{heir} is disabled, so the inherited shares and links would not work. Enable {heir},"
@@ -460,9 +458,8 @@ class Deletions:
     async def _resume(self, name: str) -> None:
         """Unlock an owner who stays, and request the jobs, which may have dropped work during the lock."""
         await self._accounts.unlock(name)
-        if await self._accounts.exists(name) or await find_group(self._table, name):
-            for kind in self._jobs.owner_kinds:
-                await self._jobs.schedule(kind, name)
+        if await find_owner(self._table, name):
+            await self._jobs.schedule_owner(name)
 
     async def _pass_stage(self, deletion: Deletion) -> None:
         name, heir, features = deletion.name, deletion.heir, self._common.features

@@ -20,7 +20,7 @@ from penncloud.services.base.declarations import Lost
 from penncloud.services.common import Common
 from penncloud.services.formats.zip_format import Member, zip_pieces
 from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_owner
 from penncloud.services.leaving.deletions import find_deletion
 
 MISSING: Final = "MISSING.txt"
@@ -102,9 +102,7 @@ class Exports:
             yield Member(MISSING, losses.read(), now)
 
     async def _check_exists(self, name: str) -> None:
-        if not (
-            await self._common.accounts.exists(name) or await find_group(self._common.table, name)
-        ):
+        if not await find_owner(self._common.table, name):
             raise NoSuchAccount(tr("There is no account {name}.", name=name))
         deletion = await find_deletion(self._common.table, name)
         if deletion is not None and not deletion.can_cancel:

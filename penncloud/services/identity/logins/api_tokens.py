@@ -14,7 +14,6 @@ the user's own data.
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import hmac
 from collections.abc import Collection, Sequence
 from datetime import datetime
@@ -41,6 +40,7 @@ from penncloud.services.identity.credentials import (
     REVOKING,
     TOKEN_ID_CHARACTERS,
     StoredToken,
+    hash_token,
 )
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.ways_in import WaysIn
@@ -143,7 +143,7 @@ class ApiTokens:
         ends = [None if days is None else now + days * _DAY_S, creator.expires if creator else None]
         token = f"{_BEGINNING}{name}_{self._environment.entropy(24).hex()}"
         record = StoredToken(
-            _hash(token),
+            hash_token(token),
             " ".join(label.split())[:MAX_LABEL_CHARACTERS] or translate(trc("a program", "Script")),
             tuple(each for each in self.scopes if each in scopes),
             now,
@@ -241,7 +241,7 @@ class ApiTokens:
 
     async def verify(self, token: str) -> Rights | None:
         """Return the present rights of a token, or None if it is not valid."""
-        name, digest = token.removeprefix(_BEGINNING).rpartition("_")[0], _hash(token)
+        name, digest = token.removeprefix(_BEGINNING).rpartition("_")[0], hash_token(token)
         if not is_valid_name(name):
             return None
         row = USER_ROWS.open(self._table, name)
@@ -264,10 +264,6 @@ class ApiTokens:
                 await row.put_if_version(column, slot.version, used)
         scopes = [each for each in record.scopes if each != ADMIN_SCOPE or account.is_admin]
         return Rights(account, scopes, record.expires, record.id)
-
-
-def _hash(token: str) -> str:
-    return hashlib.sha256(token.encode()).hexdigest()
 
 
 def _with_descendants(record: StoredToken, records: Sequence[StoredToken]) -> list[StoredToken]:

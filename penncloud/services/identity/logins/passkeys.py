@@ -14,6 +14,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 import msgspec
+from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -54,20 +55,14 @@ class _ClientData(msgspec.Struct):
     challenge: str
 
 
+@frozen
 class Passkeys:
     """Creates passkeys and logs in with them. Every method raises Unavailable."""
 
-    def __init__(
-        self,
-        environment: Environment,
-        accounts: Accounts,
-        tokens: SignedTokens,
-        two_factor: TwoFactor,
-    ) -> None:
-        self._now = environment.now
-        self._accounts = accounts
-        self._tokens = tokens
-        self._two_factor = two_factor
+    _environment: Environment
+    _accounts: Accounts
+    _tokens: SignedTokens
+    _two_factor: TwoFactor
 
     async def creation_options(self, name: str, origin: str, client: str) -> str:
         """Return the options of `navigator.credentials.create()` as JSON."""
@@ -133,7 +128,7 @@ class Passkeys:
             credential.id,
             label.strip()[:MAX_LABEL_CHARACTERS] or translate(tr("Passkey")),
             verified.credential_public_key,
-            self._now(),
+            self._environment.now(),
             verified.sign_count,
         )
 
@@ -183,7 +178,7 @@ class Passkeys:
         except (WebAuthnException, ValueError) as error:
             raise InvalidPasskey(tr("The passkey was not accepted. Please try again.")) from error
         used = msgspec.structs.replace(
-            passkey, sign_count=verified.new_sign_count, used=self._now()
+            passkey, sign_count=verified.new_sign_count, used=self._environment.now()
         )
         # A response is accepted once: its challenge must be newer than the latest login.
         if challenge_created <= passkey.used or not await self._two_factor.update_passkey(
@@ -193,7 +188,7 @@ class Passkeys:
         return account
 
     async def _new_challenge(self, client: str) -> bytes:
-        value = f"{client} {self._now():.6f}"
+        value = f"{client} {self._environment.now():.6f}"
         return (await self._tokens.create("passkey", value, _CHALLENGE_S)).encode()
 
     async def _check_challenge(self, credential: _Credential, client: str) -> tuple[bytes, float]:

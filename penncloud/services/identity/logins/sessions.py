@@ -24,7 +24,7 @@ from collections.abc import Sequence
 from typing import Final
 
 import msgspec
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
@@ -42,6 +42,7 @@ from penncloud.services.identity.credentials import (
     SESSIONS,
     TRUSTED_DEVICES,
     StoredSession,
+    hash_token,
 )
 from penncloud.services.identity.profiles import PROFILE, Person, person_of
 from penncloud.services.identity.rows import USER_ROWS
@@ -159,7 +160,7 @@ class Sessions:
         operations: list[SubOperation] = [
             account.if_unchanged,
             LAST_LOGIN.put(now),
-            SESSIONS[_id_of(token)].put(record),
+            SESSIONS[hash_token(token)].put(record),
             *await self._delete_old(account.name, now),
         ]
         try:
@@ -173,7 +174,7 @@ class Sessions:
         name, _, token = cookie.partition(":")
         if not is_valid_name(name) or not _TOKEN.fullmatch(token):
             return None
-        now, id_ = self._environment.now(), _id_of(token)
+        now, id_ = self._environment.now(), hash_token(token)
         cached = self._cached(name, id_, now)
         if cached is not None and cached.retry_store_at_s > self._clock.seconds():
             return cached.session
@@ -199,7 +200,7 @@ class Sessions:
         renew_at = record.expires - self.lifetime_s + self._renew_after_s
         if record.is_fixed or is_pending(renew_at, now, self._renew_after_s):
             return cached.session
-        return await self._renew(cached.session.person, token, record, stored.version)
+        return await self._renew(cached.session, record, stored.version)
 
     async def exists(self, session: Session) -> bool:
         """Return whether a session is still stored. Unlike `find`, this never answers from the cache."""
@@ -242,19 +243,17 @@ class Sessions:
         for id_ in ids:
             self._cache.discard((name, id_))
 
-    async def _renew(
-        self, profile: Person, token: str, record: StoredSession, version: int
-    ) -> Session | None:
-        name = profile.name
-        record = msgspec.structs.replace(record, expires=self._environment.now() + self.lifetime_s)
+    async def _renew(self, session: Session, record: StoredSession, version: int) -> Session | None:
+        expires = self._environment.now() + self.lifetime_s
+        name, record = session.name, msgspec.structs.replace(record, expires=expires)
         try:
             # The condition keeps a session that ends at the same time from being restored.
-            await self._row(name).put_if_version(SESSIONS[_id_of(token)], version, record)
+            await self._row(name).put_if_version(SESSIONS[session.id], version, record)
         except Conflict as conflict:
-            return _session(name, token, record, profile) if conflict.version else None
+            return evolve(session, expires=expires) if conflict.version else None
         except Unavailable as error:
             self.log.warn("could not renew a session of {name}: {error}", name=name, error=error)
-        return _session(name, token, record, profile, was_renewed=True)
+        return evolve(session, expires=expires, was_renewed=True)
 
     def _row(self, name: str) -> Row:
         return USER_ROWS.open(self._table, name)
@@ -273,25 +272,16 @@ class Sessions:
         return [each.delete() for each in page if each.key not in kept]
 
 
-def _id_of(token: str) -> str:
-    return hashlib.sha256(token.encode()).hexdigest()
-
-
 def _session(
-    name: str,
-    token: str,
-    record: StoredSession,
-    profile: Person | None = None,
-    was_renewed: bool = False,
+    name: str, token: str, record: StoredSession, profile: Person | None = None
 ) -> Session:
     return Session(
         name=name,
-        id=_id_of(token),
+        id=hash_token(token),
         cookie=f"{name}:{token}",
         csrf=csrf_token(token),
         expires=record.expires,
         default_password=record.default_password,
         is_admin=record.administrator or name == ADMIN,
-        was_renewed=was_renewed,
         profile=profile,
     )

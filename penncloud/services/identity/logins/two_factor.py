@@ -10,7 +10,6 @@ progress have to start again, and deletes `trusted-devices` and `pending-logins`
 from __future__ import annotations
 
 import base64
-import hashlib
 import hmac
 import re
 import unicodedata
@@ -18,6 +17,7 @@ from collections.abc import Callable
 from typing import Final
 
 import msgspec
+from attrs import frozen
 from pyotp import TOTP
 
 from penncloud.platform.environment import Environment
@@ -29,7 +29,7 @@ from penncloud.services.base.random_codes import hash_random_code, is_random_cod
 from penncloud.services.base.records import Column, Row, json_of
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
-from penncloud.services.identity.credentials import PENDING_LOGINS, TRUSTED_DEVICES
+from penncloud.services.identity.credentials import PENDING_LOGINS, TRUSTED_DEVICES, hash_token
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import SubOperation, Table
@@ -76,16 +76,16 @@ _FACTORS: Final = USER_ROWS.column(
 )
 
 
+@frozen
 class TwoFactor:
     """Second factors and trusted devices of all accounts. Every method raises Unavailable.
 
     The number of attempts is not limited: use `Authenticator.verify_code` for codes from the network.
     """
 
-    def __init__(self, table: Table, environment: Environment, accounts: Accounts) -> None:
-        self._table = table
-        self._environment = environment
-        self._accounts = accounts
+    _table: Table
+    _environment: Environment
+    _accounts: Accounts
 
     async def get(self, name: str) -> SecondFactors:
         factors, _ = await self._read(name)
@@ -223,7 +223,7 @@ class TwoFactor:
         row = self._row(account.name)
         old = await row.read(column)
         token = base64url.encode(self._environment.entropy(32))
-        expiries = {**(old.value or {}), _hash_token(token): self._environment.now() + lifetime_s}
+        expiries = {**(old.value or {}), hash_token(token): self._environment.now() + lifetime_s}
         latest = dict(sorted(expiries.items(), key=lambda item: item[1])[-_MAX_TOKENS:])
         await row.mutate([account.if_unchanged, *old.replace(latest)])
         return token
@@ -232,7 +232,7 @@ class TwoFactor:
         if not token or not is_valid_name(name):
             return False
         expiries = await self._row(name).get(column, {})
-        return self._environment.now() < expiries.get(_hash_token(token), 0.0)
+        return self._environment.now() < expiries.get(hash_token(token), 0.0)
 
     async def _read(self, name: str) -> tuple[SecondFactors, int]:
         slot = await self._row(name).read(_FACTORS)
@@ -261,7 +261,3 @@ class TwoFactor:
 
 def _hash_all(codes: list[str]) -> tuple[str, ...]:
     return tuple(map(hash_random_code, codes))
-
-
-def _hash_token(token: str) -> str:
-    return hashlib.sha256(token.encode()).hexdigest()
