@@ -43,7 +43,7 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import TaskPool, gather
+from penncloud.services.base.concurrency import TaskPool, gather_limited
 from penncloud.services.base.records import BYTES, Layout, Record, Row, RowKind, json_of
 from penncloud.store.table import (
     BLOB_COLUMN,
@@ -542,6 +542,5 @@ def _chunk_row(blob_id: str, number: int) -> bytes:
 
 async def _delete_chunks(table: Table, blob_id: str, start: int, stop: int) -> None:
     """Delete the chunks with start <= number < stop. Missing chunks are no error."""
-    for first in range(start, stop, _CONCURRENT_DELETIONS):
-        numbers = range(first, min(stop, first + _CONCURRENT_DELETIONS))
-        await gather(table.delete(_chunk_row(blob_id, number), BLOB_COLUMN) for number in numbers)
+    rows = (_chunk_row(blob_id, number) for number in range(start, stop))
+    await gather_limited(_CONCURRENT_DELETIONS, (table.delete(row, BLOB_COLUMN) for row in rows))

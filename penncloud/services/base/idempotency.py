@@ -12,6 +12,7 @@ from typing import Final, Generic, TypeVar
 
 from attrs import frozen
 
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.records import TEXT, Columns, ReadOnlyRow, Row, Slot, digits
 from penncloud.store.table import (
     SubOperation,
@@ -87,8 +88,8 @@ class IdempotencyMarks(Generic[_V]):
         now = self._now()
         days = {day_of(now - 3600), day_of(now)}
         operations = [self._marks[day, each].delete() for each in operation_ids for day in days]
-        for start in range(0, len(operations), _DELETED_AT_ONCE):
-            await self._row.mutate(operations[start : start + _DELETED_AT_ONCE])
+        for some in chunks(operations, _DELETED_AT_ONCE):
+            await self._row.mutate(some)
 
     async def delete_expired(self) -> None:
         first = days_with_marks(self._now(), self._kept_days)[0]

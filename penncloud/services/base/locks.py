@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Final
 
 import msgspec
+from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
@@ -67,6 +68,7 @@ class ReadOnlyLocks(PennCloudError):
     """The user may see the locks, but not change them."""
 
 
+@frozen
 class Locks:
     """The locks on the files of one owner, as a user sees them. Every method raises Unavailable.
 
@@ -78,22 +80,12 @@ class Locks:
         lost the right, and returns whether there were any.
     """
 
-    def __init__(
-        self,
-        row: Row,
-        now: Callable[[], float],
-        root: Path = (),
-        seen_root: Path = (),
-        *,
-        can_edit: bool = False,
-        remove_ended: Callable[[str], Awaitable[bool]] | None = None,
-    ) -> None:
-        self._row = row
-        self._now = now
-        self._root = root
-        self._seen_root = seen_root
-        self._can_edit = can_edit
-        self._remove_ended = remove_ended
+    _row: Row
+    _now: Callable[[], float]
+    _root: Path = ()
+    _seen_root: Path = ()
+    _can_edit: bool = field(default=False, kw_only=True)
+    _remove_ended: Callable[[str], Awaitable[bool]] | None = None
 
     async def all(self) -> Sequence[Lock]:
         """Return all locks that have not expired."""

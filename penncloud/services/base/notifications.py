@@ -300,7 +300,9 @@ class Notifications:
         """Clear notifications because the user says so; None stands for all. Unknown keys are ignored."""
         chosen = {each.key for each in (await self.news(user)).notifications}
         chosen &= chosen if keys is None else set(keys)
-        await self._dismiss(user, chosen - await self._delete(user, "", _with_keys(chosen)))
+        deleted = await self._delete(user, "", lambda found: [x for x in found if x.key in chosen])
+        if not_stored := chosen - deleted:
+            await self._row(user).update(_DISMISSED, lambda old: _remember(old, not_stored))
 
     async def news(self, user: str, only: Sequence[Source] = ()) -> News:
         """Return what is new in all sources, or `only` in these."""
@@ -364,11 +366,6 @@ class Notifications:
     def _row(self, user: str) -> Row:
         return NOTIFICATIONS.open(self._table, user)
 
-    async def _dismiss(self, user: str, keys: set[str]) -> None:
-        """Hide notifications that are not stored."""
-        if keys:
-            await self._row(user).update(_DISMISSED, lambda old: _remember(old, keys))
-
     @retry_on_conflict
     async def _delete(
         self,
@@ -392,14 +389,10 @@ class Notifications:
 
 def shortened(notification: Notification) -> Notification:
     """Return a notification whose title and text are single lines within their limits."""
-    title, text = (
-        _line(notification.title, MAX_TITLE_CHARS),
-        _line(notification.text, MAX_TEXT_CHARS),
-    )
     return msgspec.structs.replace(
         notification,
-        title=title,
-        text=text,
+        title=_line(notification.title, MAX_TITLE_CHARS),
+        text=_line(notification.text, MAX_TEXT_CHARS),
         title_wording=_short_wording(notification.title) or notification.title_wording,
         text_wording=_short_wording(notification.text) or notification.text_wording,
     )
@@ -425,10 +418,6 @@ def _surplus(found: list[Notification]) -> list[Notification]:
     frequent = max(kinds, key=kinds.__getitem__, default="")
     oldest_first = [each for each in reversed(_newest_first(found)) if each.kind == frequent]
     return oldest_first[: max(0, len(found) - MAX_NOTIFICATIONS)]
-
-
-def _with_keys(keys: set[str]) -> Callable[[list[Notification]], list[Notification]]:
-    return lambda found: [each for each in found if each.key in keys]
 
 
 def _remember(old: Sequence[bytes] | None, keys: set[str]) -> list[bytes]:
