@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 import msgspec
+from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -58,14 +59,12 @@ async def as_json(messages: AsyncIterator[tuple[Channel, Message]]) -> AsyncIter
     yield b"\n]\n"
 
 
+@frozen
 class Authorship:
-    def __init__(
-        self, table: Table, channels: Channels, lists: Lists, attachments: Attachments
-    ) -> None:
-        self._table = table
-        self._channels = channels
-        self._lists = lists
-        self._attachments = attachments
+    _table: Table
+    _channels: Channels
+    _lists: Lists
+    _attachments: Attachments
 
     async def messages_of(self, author: str) -> AsyncIterator[tuple[Channel, Message]]:
         async for access in self._channels_of(author):

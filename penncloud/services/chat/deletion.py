@@ -6,7 +6,6 @@ job repeats it. That job also deletes what requests in flight have written meanw
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -28,6 +27,8 @@ from penncloud.services.chat.model import (
     by_people,
     channel_row,
 )
+from penncloud.services.chat.posting.attachments import Attachments
+from penncloud.services.chat.posting.typists import forget_typists
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.groups import group_members
@@ -45,24 +46,17 @@ async def delete_row(row: Row, last: Column[Channel]) -> None:
 
 
 class ChannelDeletion:
-    """The methods raise Unavailable.
-
-    Each of the `cleanups` deletes a channel's data in other rows. Its own row is still there then.
-    """
+    """The methods raise Unavailable."""
 
     def __init__(
-        self,
-        common: Common,
-        channels: Channels,
-        lists: Lists,
-        cleanups: Sequence[Callable[[str], Awaitable[None]]],
+        self, common: Common, channels: Channels, lists: Lists, attachments: Attachments
     ) -> None:
         self._table = common.table
         self._jobs = common.jobs
         self._channels = channels
         self._documents = common.offered(SharedDocuments)
         self._lists = lists
-        self._cleanups = cleanups
+        self._attachments = attachments
 
     @retry_on_conflict
     async def start(self, channel_id: str) -> None:
@@ -87,8 +81,8 @@ class ChannelDeletion:
             async for name in DIRECTORY.open(self._table).scan(BY_NAME):
                 if name.value == channel_id:
                     await self._channels.release(name.column, channel_id)
-            for cleanup in self._cleanups:
-                await cleanup(channel_id)
+            await self._attachments.delete_all(channel_id)
+            await forget_typists(self._table, channel_id)
             for user in channel.people or await group_members(self._table, channel.group):
                 await self._lists.remove_if_listed(user, channel_id)
             async for member in row.scan(MEMBERS):

@@ -35,7 +35,7 @@ from penncloud.services.chat.posting.expiry import EXPIRY, expire
 from penncloud.services.chat.posting.forwarding import Forwarding
 from penncloud.services.chat.posting.messages import Messages
 from penncloud.services.chat.posting.notifier import NOTIFYING, Notifier
-from penncloud.services.chat.posting.typists import TYPING_ROWS, Typing, forget_typists
+from penncloud.services.chat.posting.typists import TYPING_ROWS, Typing
 from penncloud.services.chat.saved import REMINDING, SAVED_ROWS, SavedMessages
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
@@ -83,8 +83,7 @@ class ChatFeature(Feature):
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
         self.overview = Overview(common)
-        cleanups = (self.attachments.delete_all, partial(forget_typists, common.table))
-        self.deletion = ChannelDeletion(common, self.channels, self.lists, cleanups)
+        self.deletion = ChannelDeletion(common, self.channels, self.lists, self.attachments)
         self.admin = ChannelAdministration(common, self.channels, self.deletion)
         self.of_groups = GroupChannels(common.table, self.channels, self.lists, self.deletion)
         self._authorship = Authorship(common.table, self.channels, self.lists, self.attachments)

@@ -10,6 +10,8 @@ from contextlib import suppress
 from itertools import count
 from typing import Final
 
+from attrs import frozen
+
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.access import find_access
@@ -35,16 +37,14 @@ _LISTED: Final = CHANNEL_ROWS.column(
 )
 
 
+@frozen
 class GroupChannels:
     """The methods raise Unavailable."""
 
-    def __init__(
-        self, table: Table, channels: Channels, lists: Lists, deletion: ChannelDeletion
-    ) -> None:
-        self._table = table
-        self._channels = channels
-        self._lists = lists
-        self._deletion = deletion
+    _table: Table
+    _channels: Channels
+    _lists: Lists
+    _deletion: ChannelDeletion
 
     async def find(self, group: str) -> Channel | None:
         """Return the channel of a group, also while it is switched off."""

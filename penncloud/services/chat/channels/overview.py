@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 import msgspec
@@ -24,6 +24,7 @@ from penncloud.services.chat.model import (
     channel_row,
 )
 from penncloud.services.common import Common
+from penncloud.services.formats.times import utc_time
 
 # A search also finds the middle of so many names. Of the others, it finds only the beginning.
 MAX_SEARCHED_NAMES: Final = 900
@@ -73,7 +74,7 @@ class Overview:
             managers=channel.managers,
             member_count=await self.member_count(channel),
             message_count=access.count,
-            created=datetime.fromtimestamp(int(channel.created), UTC) if channel.created else None,
+            created=utc_time(channel.created) if channel.created else None,
             url=channel.url(),
         )
 

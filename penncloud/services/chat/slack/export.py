@@ -271,6 +271,12 @@ def read_items(file: File) -> Iterator[Json]:
         raise text.damaged("more text follows the list")
 
 
+def readable_items(file: File) -> Iterator[Json]:
+    """Like `read_items`, but end quietly at a damage. The pass that copies the messages reports it."""
+    with suppress(Unreadable):
+        yield from read_items(file)
+
+
 class _Text:
     """A text of which only a part is in memory."""
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from itertools import islice
 from typing import Final, Protocol
 
@@ -16,13 +15,16 @@ from attrs import evolve, frozen
 
 from penncloud.platform.i18n import trc
 from penncloud.services.base.rights import NotAllowed
-from penncloud.services.chat.channels.channels import Channels
-from penncloud.services.chat.channels.lists import Lists
+from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import BadChannel
-from penncloud.services.chat.posting.attachments import Attachments
-from penncloud.services.chat.slack.content import Json
-from penncloud.services.chat.slack.export import Conversation, Export, SlackUser, read_items
+from penncloud.services.chat.slack.export import (
+    Conversation,
+    Export,
+    SlackUser,
+    read_items,
+    readable_items,
+)
 from penncloud.services.chat.slack.mrkdwn import Names
 from penncloud.services.chat.slack.people import FindInvited, match_people
 from penncloud.services.chat.slack.posts import Post, PostReader
@@ -37,14 +39,6 @@ from penncloud.services.formats.sources import Skipped, Unreadable
 
 # A day is not always in order. Sorted, the first message of a thread needs no stand-in.
 _SORTED_POSTS: Final = 1000
-
-
-class Chat(Protocol):
-    """The parts of `ChatFeature` that an import uses."""
-
-    attachments: Attachments
-    channels: Channels
-    lists: Lists
 
 
 class Observer(Protocol):
@@ -77,7 +71,7 @@ class Importer:
     def __init__(
         self,
         common: Common,
-        chat: Chat,
+        chat: ChatFeature,
         export: Export,
         observer: Observer,
         *,
@@ -126,17 +120,13 @@ class Importer:
         # Slack does not show the names of private channels to others.
         channels = {each.id: each.name for each in export.conversations if each.kind == "public"}
         names = Names(accounts, references.people, channels, groups=references.groups)
-        targets = self._targets(names)
+        targets = Targets(self._common, self._chat, names)
         # Public channels are first, so that they get their names.
         ordered = sorted(export.conversations, key=lambda each: each.kind != "public")
         found = list(filter(None, [await self._prepare(targets, each) for each in ordered]))
         here = {x.conversation.id: x.channel.name for x in found if not x.channel.is_private}
         copies = await references.copies(common.table, found)
         return found, evolve(names, channels=channels | here, copies=copies)
-
-    def _targets(self, names: Names) -> Targets:
-        person = PostReader(self._export.users, names).person
-        return Targets(self._common, self._chat.channels, self._chat.lists, names, person)
 
     def _reader(self, targets: list[Target], names: Names) -> PostReader:
         ids = {x.channel.name: x.channel.id for x in targets if not x.channel.is_private}
@@ -166,13 +156,13 @@ class Importer:
         new = copies.keys() - names.copies.keys()
         names = evolve(names, copies=copies)
         for target in (each for each in targets if each.has_linking_topic):
-            await self._targets(names).link_topic(target)
+            await Targets(self._common, self._chat, names).link_topic(target)
         reader = self._reader(targets, names)
         no_uploads = evolve(self._uploads, files={}, left_out=Counter())
         for target in targets if new else ():
             writer, conversation = self._writer(target, no_uploads), target.conversation
             for day in (x for x in conversation.days if x.position in references.days_with_links):
-                items = (each for each in _readable_items(day) if new.intersection(links_in(each)))
+                items = (each for each in readable_items(day) if new.intersection(links_in(each)))
                 posts = filter(None, (reader.read(each, conversation) for each in items))
                 while batch := list(islice(posts, BATCH_POSTS)):
                     await writer.write(batch)
@@ -220,8 +210,3 @@ class Importer:
             yield from filter(None, (reader.read(item, conversation) for item in read_items(day)))
         except Unreadable as error:
             self._observer.problem(Skipped(day.position, str(error)))
-
-
-def _readable_items(day: File) -> Iterator[Json]:
-    with suppress(Unreadable):
-        yield from read_items(day)

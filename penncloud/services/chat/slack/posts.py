@@ -74,26 +74,24 @@ def _unwanted(item: Json, kind: str) -> str:
     return ""
 
 
+def person_name(names: Names, slack_id: str) -> str:
+    """Return a username, or else a name that no account can have."""
+    name = names.people.get(slack_id) or slack_id or "Somebody"
+    return names.accounts.get(slack_id) or former_member(shown_name(name))
+
+
 class PostReader:
     """Converts messages. `left_out` counts what is lost, and `unmatched` has the authors without account."""
 
     def __init__(
-        self,
-        users: Mapping[str, SlackUser],
-        names: Names,
-        channel_ids: Mapping[str, str] | None = None,
+        self, users: Mapping[str, SlackUser], names: Names, channel_ids: Mapping[str, str]
     ) -> None:
-        self._channel_ids = channel_ids or {}  # by name, for links
+        self._channel_ids = channel_ids  # by name, for links
         self._users = users
         self._names = names
         self._mentionable: Collection[str] = EVERYBODY | set(names.accounts.values())
         self.left_out: Counter[str] = Counter()
         self.unmatched: dict[str, SlackUser] = {}
-
-    def person(self, slack_id: str) -> str:
-        """Return a username, or else a name that no account can have."""
-        name = self._names.people.get(slack_id) or slack_id or "Somebody"
-        return self._names.accounts.get(slack_id) or former_member(shown_name(name))
 
     def read(self, item: Json, conversation: Conversation) -> Post | None:
         """Return a message, or None if it is left out."""
@@ -119,7 +117,7 @@ class PostReader:
                 x: self._channel_ids[x] for x in channel_names(text) if x in self._channel_ids
             },
             reactions=self._reactions(item),
-            pinned_by="" if pinned_by is None else self.person(pinned_by),
+            pinned_by="" if pinned_by is None else person_name(self._names, pinned_by),
         )
         root_time = microseconds(text_at(item, "thread_ts"))
         return Post(time, 0 if root_time == time else root_time, message, files)
@@ -165,6 +163,6 @@ class PostReader:
             if emoji is None:
                 self.left_out["Reactions with custom emoji"] += len(users)
             elif users:
-                people = [*reactions.get(emoji, ()), *map(self.person, users)]
+                people = [*reactions.get(emoji, ()), *(person_name(self._names, x) for x in users)]
                 reactions[emoji] = tuple(dict.fromkeys(people))
         return reactions

@@ -8,19 +8,22 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.chat.slack.content import Json, files_of, object_at, objects_at, text_at
-from penncloud.services.chat.slack.export import MAX_LISTED, Export, microseconds, read_items
+from penncloud.services.chat.slack.export import (
+    MAX_LISTED,
+    Export,
+    microseconds,
+    readable_items,
+)
 from penncloud.services.chat.slack.lines import Span
 from penncloud.services.chat.slack.mrkdwn import PERMALINK, Reference, reference, unescape
 from penncloud.services.chat.slack.payloads import shown_name
 from penncloud.services.chat.slack.targets import Target
 from penncloud.services.chat.slack.writer import imported_ids
-from penncloud.services.formats.sources import Unreadable
 from penncloud.store.table import Table
 
 _MENTION: Final = re.compile(r"<(@|!subteam\^)(\w{1,30})(?:\|@?([^<>]+))?>")
@@ -45,10 +48,9 @@ class References:
             if len(self.linked) < MAX_LISTED:
                 self.linked.update(links_in({"text": conversation.topic}))
             for day in conversation.days:
-                with suppress(Unreadable):  # The import reports it.
-                    async for item in paced(environment, read_items(day)):
-                        self._note_names(item)
-                        self._note_links(item, conversation.id, day.position)
+                async for item in paced(environment, readable_items(day)):
+                    self._note_names(item)
+                    self._note_links(item, conversation.id, day.position)
 
     def _note_names(self, item: Json) -> None:
         if len(self.people) + len(self.groups) + len(self.mentioned) > 3 * MAX_LISTED:

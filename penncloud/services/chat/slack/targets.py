@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
 from typing import Final
@@ -23,9 +23,8 @@ from penncloud.services.chat.access import find_access, unchecked_access
 from penncloud.services.chat.channels.channels import (
     MAX_NAME_CHARACTERS,
     MAX_TOPIC_CHARACTERS,
-    Channels,
 )
-from penncloud.services.chat.channels.lists import Lists
+from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.chat.model import (
     BY_NAME,
     DIRECTORY,
@@ -39,6 +38,7 @@ from penncloud.services.chat.model import (
 from penncloud.services.chat.slack.export import Conversation
 from penncloud.services.chat.slack.lines import write_spans
 from penncloud.services.chat.slack.mrkdwn import PERMALINK, Names, read_spans
+from penncloud.services.chat.slack.posts import person_name
 from penncloud.services.chat.slack.records import EarlierImports, ImportedChannel, conversation_key
 from penncloud.services.chat.text.emojis import emoji_for
 from penncloud.services.common import Common
@@ -68,25 +68,15 @@ class Target:
 
 
 class Targets:
-    """`person` returns the username for an id of Slack, or a name that no account can have."""
-
-    def __init__(
-        self,
-        common: Common,
-        channels: Channels,
-        lists: Lists,
-        names: Names,
-        person: Callable[[str], str],
-    ) -> None:
+    def __init__(self, common: Common, chat: ChatFeature, names: Names) -> None:
         self._table = common.table
         self._directory = DIRECTORY.open(common.table)
         self._now = common.environment.now
         self._records = EarlierImports(common.table)
-        self._channels = channels
-        self._lists = lists
+        self._channels = chat.channels
+        self._lists = chat.lists
         self._names = names
         self._accounts = names.accounts
-        self._person = person
 
     async def find(self, conversation: Conversation) -> Target:
         """Return where a conversation belongs, without writing. Raises NotAllowed if that is nowhere."""
@@ -217,7 +207,7 @@ class Targets:
         return channel
 
     def _people(self, conversation: Conversation) -> tuple[str, ...]:
-        return tuple(sorted(set(map(self._person, conversation.members))))
+        return tuple(sorted({person_name(self._names, x) for x in conversation.members}))
 
 
 def _own_id(conversation: Conversation) -> str:
