@@ -24,7 +24,7 @@ class JoiningFeature(Feature):
         super().__init__(common.table)
         self.addresses = InvitedAddresses(common.table)
         mail = common.feature(MailFeature)
-        self.imports = Imports(common, mail.notices.send)
+        self.imports = Imports(common, mail)
         self.sign_ups = SignUps(common)
         self.recovery = Recovery(common, mail)
         self.first_steps = FirstSteps(common)

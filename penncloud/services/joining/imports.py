@@ -23,14 +23,12 @@ from penncloud.services.identity.invitations import VALID_S
 from penncloud.services.joining.people_lists import BadList, read_people
 from penncloud.services.joining.plans import ImportedPerson, InvitedAddresses, Planner
 from penncloud.services.joining.standing import Standing
+from penncloud.services.mail.feature import MailFeature
 
 # So many changes take about 40 seconds, and the load balancer waits 120. The links in a lost response cannot
 # be shown again.
 MAX_CHANGES_IN_REQUEST: Final = 2000
 _PEOPLE_AT_ONCE: Final = 8
-
-# Sends a mail: address, subject and text.
-Send = Callable[[str, str, str], Awaitable[None]]
 
 
 class ImportReport(msgspec.Struct):
@@ -73,7 +71,7 @@ class Imports:
     """Methods raise BadList, NotATable, Unavailable, and BadName or NameTaken for a group in the options."""
 
     _common: Common
-    _send: Send
+    _mail: MailFeature
 
     async def preview(self, source: str | bytes, options: ImportOptions) -> ImportReport:
         """Return what `run` would do with a list, see `read_people`."""
@@ -189,7 +187,7 @@ class Imports:
                     tr("Your account at {domain}", domain=self._common.cluster.domain)
                 )
                 text = "\n\n".join(map(translate, paragraphs)) + "\n"
-            await self._send(person.email, subject, text)
+            await self._mail.notices.send(person.email, subject, text)
         await self._common.accounts.put_reset_token(name, token, VALID_S, actor)
         person.link = link
 

@@ -9,7 +9,6 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.common import Common
-from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push.devices import DEVICES, Devices, device_id
 from penncloud.services.push.sender import RETRY, SIGNING_KEY, Sender
 
@@ -25,8 +24,7 @@ class PushFeature(Feature):
         super().__init__(common.table)
         self._common = common
         self.devices = Devices(common)
-        announcer = common.feature(NotificationsFeature).announcer
-        self.sender = Sender(common, self.devices, announcer.quiet_end)
+        self.sender = Sender(common, self.devices)
 
     def offers(self) -> Sequence[object]:
         return (self.sender,)

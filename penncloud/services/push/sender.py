@@ -7,7 +7,7 @@ only keys: a repetition reads the news again, and leaves out what was read or ma
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 import msgspec
@@ -24,6 +24,7 @@ from penncloud.services.base.secrets import SharedKey
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.cooperation import PushSender
+from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push.client import PushClient, PushFailed, PushPostponed, SubscriptionEnded
 from penncloud.services.push.devices import Device, Devices
 from penncloud.services.push.protocol import (
@@ -57,26 +58,20 @@ _TOKENS_BYTES: Final = 100_000
 
 
 class Sender(PushSender):
-    """`quiet_end` returns when a user's quiet hours end, or None. The methods raise Unavailable."""
+    """The methods raise Unavailable."""
 
-    def __init__(
-        self,
-        common: Common,
-        devices: Devices,
-        quiet_end: Callable[[str, News], Awaitable[float | None]],
-    ) -> None:
+    def __init__(self, common: Common, devices: Devices) -> None:
         self._common = common
         self._now = common.environment.now
         self._devices = devices
-        self._quiet_end = quiet_end
+        self._announcer = common.feature(NotificationsFeature).announcer
         http = common.outside.http(common.http.private_push_networks, "private_push_networks")
         self.client = PushClient(common.environment, http)
         self.key = SharedKey(
             common.environment, SIGNING_KEY.open(common.table), _KEY, new_signing_key
         )
-        self._tokens: Cache[tuple[bytes, str], str] = Cache(
-            "push_tokens", _TOKENS_BYTES
-        )  # by key and origin
+        # By key and origin.
+        self._tokens: Cache[tuple[bytes, str], str] = Cache("push_tokens", _TOKENS_BYTES)
 
     async def public_key(self) -> str:
         """Return the key with which browsers subscribe."""
@@ -94,7 +89,7 @@ class Sender(PushSender):
         devices = await self._devices.all(user)
         if due := [each for each in devices if each.waiting and not self._is_paused(each.retry_at)]:
             news = await self._common.notifications.news(user)
-            if end := await self._quiet_end(user, news):
+            if end := await self._announcer.quiet_end(user, news):
                 return end
             if await self._common.presence.is_active(user):
                 return self._now() + _ACTIVE_PAUSE_S
