@@ -14,21 +14,19 @@ from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import ChannelChanges
 from penncloud.services.chat.channels.lists import Level, Listed
 from penncloud.services.chat.channels.overview import ChatChannel
-from penncloud.services.chat.model import BadChannel, ChannelNameTaken, NoSuchChannel
+from penncloud.services.chat.model import ChannelNameTaken
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.web.chat._pages import BAD_CHANNEL, NO_SUCH_CHANNEL, NOT_ALLOWED, open_for
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
 api = Endpoints("chat")
 admin_api = Endpoints(ADMIN_SCOPE)
 
-_NO_SUCH_CHANNEL: Final = Refusal(404, "no_such_channel", NoSuchChannel)
 _NO_SUCH_USER: Final = Refusal(404, "no_such_user", NoSuchAccount)
-_NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
 _NAME_TAKEN: Final = Refusal(409, "name_taken", ChannelNameTaken)
-_BAD_CHANNEL: Final = Refusal(409, "bad_channel", BadChannel)
-_REFUSALS: Final = (_NO_SUCH_CHANNEL, _NOT_ALLOWED, _BAD_CHANNEL)
+_REFUSALS: Final = (NO_SUCH_CHANNEL, NOT_ALLOWED, BAD_CHANNEL)
 _Names = Annotated[list[Name], Meta(max_length=100)]
 _Topic = Annotated[str, Meta(max_length=10_000)]
 
@@ -82,7 +80,7 @@ async def list_channels(call: Call, paging: Paging) -> Page[ChatChannel]:
     return await _browse(call, call.user, paging)
 
 
-@api.route("POST", "/chat/channels", _NAME_TAKEN, _BAD_CHANNEL, status=201)
+@api.route("POST", "/chat/channels", _NAME_TAKEN, BAD_CHANNEL, status=201)
 async def create_channel(call: Call, body: NewChannel) -> ChatChannel:
     """Create a channel, of which you are the first member and the manager."""
     chat = call.cloud.chat
@@ -92,7 +90,7 @@ async def create_channel(call: Call, body: NewChannel) -> ChatChannel:
     return await chat.overview.describe(access)
 
 
-@api.route("POST", "/chat/conversations", _NO_SUCH_USER, _BAD_CHANNEL)
+@api.route("POST", "/chat/conversations", _NO_SUCH_USER, BAD_CHANNEL)
 async def open_conversation(call: Call, body: NewConversation) -> ChatChannel:
     """Return your direct conversation with some people, which is created once. Use its id as a name."""
     chat = call.cloud.chat
@@ -100,7 +98,7 @@ async def open_conversation(call: Call, body: NewConversation) -> ChatChannel:
     return await chat.overview.describe(access)
 
 
-@api.route("GET", "/chat/channels/{name}", _NO_SUCH_CHANNEL)
+@api.route("GET", "/chat/channels/{name}", NO_SUCH_CHANNEL)
 async def get_channel(call: Call, name: Name) -> ChatChannel:
     """Return a channel by its name or id."""
     return await call.cloud.chat.overview.describe(await open_for(call, name))
@@ -114,7 +112,7 @@ async def change_channel(call: Call, name: Name, body: ChannelChange) -> ChatCha
     return await chat.overview.describe(evolve(access, channel=changed))
 
 
-@api.route("GET", "/chat/channels/{name}/members", _NO_SUCH_CHANNEL)
+@api.route("GET", "/chat/channels/{name}/members", NO_SUCH_CHANNEL)
 async def list_channel_members(call: Call, name: Name, paging: Paging) -> Page[ChannelMember]:
     """List the members of a channel in the order of their names."""
     return await _members(call, await open_for(call, name), paging)
@@ -141,7 +139,7 @@ async def list_memberships(call: Call, paging: Paging) -> Page[ChannelMembership
     return Page(await gather(_membership(call, each) for each in page.items), page.after)
 
 
-@api.route("PATCH", "/chat/memberships/{name}", _NO_SUCH_CHANNEL, _NOT_ALLOWED)
+@api.route("PATCH", "/chat/memberships/{name}", NO_SUCH_CHANNEL, NOT_ALLOWED)
 async def change_membership(call: Call, name: Name, body: MembershipChange) -> ChannelMembership:
     """Mute one of your channels, or choose which of its messages notify you."""
     access = await open_for(call, name)
@@ -156,7 +154,7 @@ async def list_all_channels(call: Call, paging: Paging) -> Page[ChatChannel]:
     return await _browse(call, SYSTEM, paging)
 
 
-@admin_api.route("PATCH", "/channels/{name}", _NO_SUCH_CHANNEL, _NAME_TAKEN, _BAD_CHANNEL)
+@admin_api.route("PATCH", "/channels/{name}", NO_SUCH_CHANNEL, _NAME_TAKEN, BAD_CHANNEL)
 async def change_any_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
     """Rename or archive any channel, or change its other settings."""
     chat = call.cloud.chat
@@ -164,13 +162,13 @@ async def change_any_channel(call: Call, name: Name, body: ChannelChange) -> Cha
     return await chat.overview.describe(await chat.admin.open(channel.id))
 
 
-@admin_api.route("DELETE", "/channels/{name}", _NO_SUCH_CHANNEL, _BAD_CHANNEL)
+@admin_api.route("DELETE", "/channels/{name}", NO_SUCH_CHANNEL, BAD_CHANNEL)
 async def delete_channel(call: Call, name: Name) -> None:
     """Delete a channel. Its messages and files are gone a few minutes later."""
     await call.cloud.chat.admin.delete(call.user, name)
 
 
-@admin_api.route("GET", "/channels/{name}/members", _NO_SUCH_CHANNEL)
+@admin_api.route("GET", "/channels/{name}/members", NO_SUCH_CHANNEL)
 async def list_members_of_any_channel(
     call: Call, name: Name, paging: Paging
 ) -> Page[ChannelMember]:
@@ -179,7 +177,7 @@ async def list_members_of_any_channel(
 
 
 @admin_api.route(
-    "PUT", "/channels/{name}/members/{user}", _NO_SUCH_CHANNEL, _NO_SUCH_USER, _BAD_CHANNEL
+    "PUT", "/channels/{name}/members/{user}", NO_SUCH_CHANNEL, _NO_SUCH_USER, BAD_CHANNEL
 )
 async def add_member_to_any_channel(call: Call, name: Name, user: Name) -> None:
     """Add a user to any channel."""
@@ -187,17 +185,11 @@ async def add_member_to_any_channel(call: Call, name: Name, user: Name) -> None:
 
 
 @admin_api.route(
-    "DELETE", "/channels/{name}/members/{user}", _NO_SUCH_CHANNEL, _NO_SUCH_USER, _BAD_CHANNEL
+    "DELETE", "/channels/{name}/members/{user}", NO_SUCH_CHANNEL, _NO_SUCH_USER, BAD_CHANNEL
 )
 async def remove_member_from_any_channel(call: Call, name: Name, user: Name) -> None:
     """Remove a user from any channel."""
     await call.cloud.chat.admin.remove(call.user, name, [call.name(user)])
-
-
-async def open_for(call: Call, name: str) -> Access[Read]:
-    """Return the caller's access. The rights of an administrator need the scope for them."""
-    access = await call.cloud.chat.channels.open(call.user, name)
-    return evolve(access, may_administer=ADMIN_SCOPE in call.rights.scopes)
 
 
 async def _browse(call: Call, user: Actor, paging: Paging) -> Page[ChatChannel]:

@@ -9,19 +9,16 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from penncloud.services.base.rights import NotAllowed
 from penncloud.services.chat import model
 from penncloud.services.chat.model import (
-    BadChannel,
     BadMessage,
     Channel,
-    NoSuchChannel,
     NoSuchMessage,
 )
 from penncloud.services.chat.posting.messages import MAX_CHARACTERS
 from penncloud.services.formats.times import utc_time
-from penncloud.web.chat._api_channels import open_for
 from penncloud.web.chat._attachments import ChatAttachment, public_attachment
+from penncloud.web.chat._pages import BAD_CHANNEL, NO_SUCH_CHANNEL, NOT_ALLOWED, open_for
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Page, Paging, Refusal
 
@@ -29,16 +26,8 @@ api = Endpoints("chat")
 
 _CHANNEL: Final = "/chat/channels/{name}"
 _MESSAGE: Final = _CHANNEL + "/messages/{message_id}"
-_NOT_FOUND: Final = (
-    Refusal(404, "no_such_channel", NoSuchChannel),
-    Refusal(404, "no_such_message", NoSuchMessage),
-)
-_REFUSALS: Final = (
-    *_NOT_FOUND,
-    Refusal(403, "not_allowed", NotAllowed),
-    Refusal(409, "bad_message", BadMessage),
-    Refusal(409, "bad_channel", BadChannel),
-)
+_NOT_FOUND: Final = (NO_SUCH_CHANNEL, Refusal(404, "no_such_message", NoSuchMessage))
+_REFUSALS: Final = (*_NOT_FOUND, NOT_ALLOWED, Refusal(409, "bad_message", BadMessage), BAD_CHANNEL)
 _START: Final = "start"
 
 _Text = Annotated[str, Meta(max_length=MAX_CHARACTERS, description="Markdown")]
@@ -237,7 +226,7 @@ async def unpin_chat_message(call: Call, name: str, message_id: str) -> None:
     await call.cloud.chat.messages.pin(await open_for(call, name), message_id, is_on=False)
 
 
-@api.route("GET", _CHANNEL + "/changes", _NOT_FOUND[0])
+@api.route("GET", _CHANNEL + "/changes", NO_SUCH_CHANNEL)
 async def list_chat_changes(call: Call, name: str, cursor: _Id = "") -> ChatChanges:
     """Return what was written, changed and deleted since the `cursor` of an earlier response.
 
@@ -251,7 +240,7 @@ async def list_chat_changes(call: Call, name: str, cursor: _Id = "") -> ChatChan
     return ChatChanges(new, changed, changes.cursor, changes.more, changes.is_reset)
 
 
-@api.route("GET", _CHANNEL + "/read", _NOT_FOUND[0])
+@api.route("GET", _CHANNEL + "/read", NO_SUCH_CHANNEL)
 async def get_chat_read_position(call: Call, name: str) -> ReadPosition:
     """Return the id of the last message that you have read, and how many follow."""
     access = await open_for(call, name)

@@ -29,7 +29,7 @@ from penncloud.services.chat.posting.attachments import (
 from penncloud.services.files.contents.pictures import Pictures, picture_size
 from penncloud.services.files.tree.entries import Entry, FilesError
 from penncloud.services.files.tree.reading import Contents
-from penncloud.web.chat._pages import ChatPages
+from penncloud.web.chat._pages import NO_SUCH_CHANNEL, NOT_ALLOWED, ChatPages
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, ErrorStatuses, json_response
 from penncloud.web.core.conditions import is_cached
@@ -55,10 +55,7 @@ _ERRORS: Final[ErrorStatuses] = {
     AttachmentTooLarge: 413,
     UploadExpired: 409,
 }
-_REFUSALS: Final = (
-    Refusal(404, "no_such_channel", NoSuchChannel),
-    Refusal(404, "no_such_attachment", NoSuchAttachment),
-)
+_NO_SUCH_ATTACHMENT: Final = Refusal(404, "no_such_attachment", NoSuchAttachment)
 _REVALIDATE: Final = "private, no-cache"
 # The box into which previews fit, in CSS pixels.
 _MAX_WIDTH: Final = 400
@@ -203,8 +200,8 @@ class _AttachmentRoutes(ChatPages):
 @api.route(
     "POST",
     "/chat/channels/{name}/attachments",
-    _REFUSALS[0],
-    Refusal(403, "not_allowed", NotAllowed),
+    NO_SUCH_CHANNEL,
+    NOT_ALLOWED,
     Refusal(409, "upload_expired", UploadExpired),
     status=201,
     max_body_bytes=lambda _: MAX_ATTACHMENT_BYTES,
@@ -221,7 +218,7 @@ async def upload_chat_attachment(
     return public_attachment(await _store(call.context, access, filename, file.pieces, file.size))
 
 
-@api.route("GET", "/chat/channels/{name}/attachments/{id}", *_REFUSALS)
+@api.route("GET", "/chat/channels/{name}/attachments/{id}", NO_SUCH_CHANNEL, _NO_SUCH_ATTACHMENT)
 async def download_chat_attachment(call: Call, name: str, id: str) -> FileResponse:
     """Download a file of a message, or with the header Range a part of it."""
     access = await call.cloud.chat.channels.open(call.user, name)

@@ -1,4 +1,4 @@
-"""The base class and the error statuses for the routes of a channel."""
+"""What the routes and endpoints of a channel share: opening it, and the statuses of their errors."""
 
 from __future__ import annotations
 
@@ -9,8 +9,11 @@ from attrs import evolve
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadChannel, BadMessage, NoSuchChannel, NoSuchMessage
+from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.web.core.api import Call
 from penncloud.web.core.application import ErrorStatuses
 from penncloud.web.core.context import Pages
+from penncloud.web.core.endpoints import Refusal
 from penncloud.web.core.request import WebRequest
 
 ERRORS: Final[ErrorStatuses] = {
@@ -20,9 +23,18 @@ ERRORS: Final[ErrorStatuses] = {
     BadChannel: 409,
     BadMessage: 422,
 }
+NO_SUCH_CHANNEL: Final = Refusal(404, "no_such_channel", NoSuchChannel)
+NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
+BAD_CHANNEL: Final = Refusal(409, "bad_channel", BadChannel)
 
 
 class ChatPages(Pages):
     async def _open(self, request: WebRequest, name: str) -> Access[Read]:
         access = await self._cloud.chat.channels.open(request.login.name, name)
         return evolve(access, may_administer=True)
+
+
+async def open_for(call: Call, name: str) -> Access[Read]:
+    """Return the caller's access. The rights of an administrator need the scope for them."""
+    access = await call.cloud.chat.channels.open(call.user, name)
+    return evolve(access, may_administer=ADMIN_SCOPE in call.rights.scopes)

@@ -13,7 +13,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.chat.access import Access
-from penncloud.services.chat.model import BadChannel, NoSuchChannel, NoSuchMessage
+from penncloud.services.chat.model import BadChannel, NoSuchMessage
 from penncloud.services.chat.slack.payloads import (
     MAX_PAYLOAD_BYTES,
     MAX_SHOWN_CHARACTERS,
@@ -22,9 +22,14 @@ from penncloud.services.chat.slack.payloads import (
 )
 from penncloud.services.chat.webhooks import BadWebhook, NoSuchWebhook, Sender, Webhook, webhook_url
 from penncloud.services.identity.logins.sessions import Session
-from penncloud.web.chat._api_channels import open_for
 from penncloud.web.chat._frame import frame_values
-from penncloud.web.chat._pages import ERRORS, ChatPages
+from penncloud.web.chat._pages import (
+    ERRORS,
+    NO_SUCH_CHANNEL,
+    NOT_ALLOWED,
+    ChatPages,
+    open_for,
+)
 from penncloud.web.core.api import CODES, UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
@@ -38,8 +43,6 @@ api = Endpoints("chat")
 _ROOT: Final = "/hooks"
 _SLACK_CODES: Final = {400: "invalid_payload", 404: "no_service", 429: "rate_limited"}
 _ENDPOINT: Final = "/chat/channels/{name}/webhooks"
-_NO_CHANNEL: Final = Refusal(404, "no_such_channel", NoSuchChannel)
-_NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
 
 
 class _SlackError(WebError):
@@ -159,7 +162,7 @@ class CreatedWebhook(Webhook, frozen=True):
     url: str
 
 
-@api.route("GET", _ENDPOINT, _NO_CHANNEL)
+@api.route("GET", _ENDPOINT, NO_SUCH_CHANNEL)
 async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
     """List the incoming webhooks of a channel."""
     webhooks = await call.cloud.chat.webhooks.all(await open_for(call, name))
@@ -169,8 +172,8 @@ async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
 @api.route(
     "POST",
     _ENDPOINT,
-    _NO_CHANNEL,
-    _NOT_ALLOWED,
+    NO_SUCH_CHANNEL,
+    NOT_ALLOWED,
     Refusal(409, "bad_webhook", (BadWebhook, BadChannel)),
     UPGRADE_PENDING,
     status=201,
@@ -188,8 +191,8 @@ async def create_webhook(call: Call, name: str, body: NewWebhook) -> CreatedWebh
 @api.route(
     "DELETE",
     _ENDPOINT + "/{webhook_id}",
-    _NO_CHANNEL,
-    _NOT_ALLOWED,
+    NO_SUCH_CHANNEL,
+    NOT_ALLOWED,
     Refusal(404, "no_such_webhook", NoSuchWebhook),
 )
 async def revoke_webhook(call: Call, name: str, webhook_id: str) -> None:
