@@ -37,11 +37,9 @@ class LoginSteps(Pages):
     def _provider_name(self) -> str:
         """The name of the OpenID Connect provider for users, or "" if there is none."""
         config = self._context.config
-        return (
-            (config.oidc_name or trc("after “log in with”", "your organisation"))
-            if config.oidc_issuer.strip()
-            else ""
-        )
+        if not config.oidc_issuer.strip():
+            return ""
+        return config.oidc_name or trc("after “log in with”", "your organisation")
 
     def _login_page(
         self, request: WebRequest, target: str, problem: str = "", status: int = 403, name: str = ""
@@ -109,10 +107,8 @@ class LoginSteps(Pages):
         device = await self._cloud.authenticator.device_token(
             account.name, request.cookie(DEVICE_COOKIE), has_second_factor=account.two_factor
         )
-        browser, address = (
-            describe_device(request.getHeader("user-agent") or ""),
-            request.client_address,
-        )
+        browser = describe_device(request.getHeader("user-agent") or "")
+        address = request.client_address
         session = await self._cloud.sessions.start(account, device=browser, address=address)
         if session is None:
             return False

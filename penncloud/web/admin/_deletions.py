@@ -75,7 +75,9 @@ class DeletionPages(AdminPages):
                 raise DeletionRefused(
                     tr("“{name}” is not the name of a user or group.", name=typed_heir)
                 )
-            await self._start(request, name, heir)
+            deletions, is_group = self._cloud.deletions, await self._is_group(request, name)
+            start = deletions.start_group if is_group else deletions.start
+            await start(name, heir, actor=request.login.name)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
             return await self.confirm(request, name, sentence(error), typed_heir)
         return see_other(request, "/admin/deletions?done=start")
@@ -95,11 +97,6 @@ class DeletionPages(AdminPages):
         except DeletionRefused as error:
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/deletions?done={action}")
-
-    async def _start(self, request: WebRequest, name: str, heir: str) -> None:
-        deletions = self._cloud.deletions
-        start = deletions.start_group if await self._is_group(request, name) else deletions.start
-        await start(name, heir, actor=request.login.name)
 
     async def _is_group(self, request: WebRequest, name: str) -> bool:
         if name == request.login.name:
