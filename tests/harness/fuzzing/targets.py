@@ -337,7 +337,7 @@ def slack_payload(given):
 
 def slack_day(given):
     LIMIT.leave_reactor()
-    reader = PostReader({}, Names({"U1": "ada"}))
+    reader = PostReader({}, Names({"U1": "ada"}), {})
     conversation = Conversation("C1", "", "lab", "public", "", "", (), False, {}, ())
     with suppress(Unreadable):
         for item in read_items(File("day", "day", len(given), None, lambda: iter([given]))):

@@ -11,6 +11,7 @@ from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry, ReadOnly
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import MAX_GRANTS, CannotGrant, Terms
 from penncloud.services.identity.groups import FOLLOW_MEMBERS, INDEX_MEMBERSHIPS
 from penncloud.services.mail.mailbox.additions import NewEntry
@@ -160,7 +161,7 @@ class GrantTests(OwnersCase):
         self.give("carl", owner="bob")
         self.run_now(self.table.put(b"files/dora", b"grant/0a/bob", b'{"created": 1}'))  # as in 0.3
         for name in ("bob", "lab"):
-            self.run_now(self.grants.delete(name))
+            self.run_now(self.cloud.feature(IdentityFeature).delete(name))
             self.assertEqual(self.cells_about(name), [])
         self.assertEqual(self.right("dora"), Right.READ)
 
