@@ -13,7 +13,7 @@ from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.leaving.deletions import LATE_ROUND_S
 from penncloud.services.mail.queue import items as queue
 from penncloud.services.mail.queue import waiting as queue_list
-from penncloud.web.admin import _addresses, _deletions, _jobs, _mail_queue, _users
+from penncloud.web.admin import _activity, _addresses, _deletions, _mail_queue, _users
 from penncloud.web.files import _folders, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
 from tests.harness.chat import say
@@ -239,7 +239,7 @@ class AdministrationTests(CostCase):
 
     async def setUp(self):
         await super().setUp()
-        for module in (_addresses, _deletions, _jobs, _mail_queue, _users):
+        for module in (_addresses, _deletions, _activity, _mail_queue, _users):
             self.patch(module, "PER_PAGE", 2)
         self.patch(_users, "MAX_NATURAL", PAGE)
         self.patch(job_administration, "MAX_COUNTED", 2)

@@ -25,7 +25,8 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Locale, tr
+from penncloud.platform.i18n.locales import choose_locale
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.migrations import Migration, Migrations
@@ -39,6 +40,7 @@ from penncloud.services.identity.accounts import (
     NoSuchAccount,
     is_valid_name,
 )
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.profiles import (
     DIRECTORY_ROW,
     LAST_CHANGE,
@@ -272,3 +274,21 @@ class People:
         words = sorted(words_of(full_name))
         found = (await self.search(full_name, _CANDIDATES)).people
         return [x for x in found if not x.is_disabled and sorted(words_of(x.full_name)) == words]
+
+
+@frozen
+class Locales:
+    """The language and region in which the cloud writes to somebody who has sent no request."""
+
+    _people: People
+    _settings: CloudSettings
+
+    async def default(self) -> Locale:
+        """Return the cloud's locale, which is for outsiders."""
+        return choose_locale(await self._settings.language())
+
+    async def of(self, user: str | Person) -> Locale:
+        """Return a user's choice, or that of the last browser, or the default. Raises Unavailable."""
+        person = await self._people.get(user) if isinstance(user, str) else user
+        accepted = person.browser_languages or await self._settings.language()
+        return choose_locale(accepted, person.language, person.region)

@@ -10,8 +10,7 @@ from penncloud.services.identity.oidc.provider import CALLBACK_PATH
 from penncloud.web.account import _groups
 from penncloud.web.account._first_steps import MAX_FILE_BYTES, FirstStepPages, OldMailPage
 from penncloud.web.account._oidc import ProviderPages
-from penncloud.web.account._pages import AccountPages
-from penncloud.web.account._recovery import RecoveryPages
+from penncloud.web.account._pages import AccountPages, RecoveryPages
 from penncloud.web.account._tokens import TokenPage
 from penncloud.web.account._two_factor import LoginPages, SettingsPages
 from penncloud.web.core.application import FORM_BYTES, Application, ErrorStatuses

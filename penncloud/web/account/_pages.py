@@ -9,10 +9,11 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.locales import names_of
 from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.identity.accounts import AccountChanged, BadName, NameTaken
+from penncloud.services.identity.accounts import AccountChanged, BadName, InvalidLink, NameTaken
+from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.logins.app_passwords import TooManyPasswords
-from penncloud.services.identity.logins.device_labels import device_label
+from penncloud.services.identity.logins.sessions import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.regions import region_label
@@ -239,6 +240,62 @@ class AccountPages(LoginSteps):
             "account/signup.html",
             invitation=invitation,
             name=name,
+            problem=problem,
+            min_characters=MIN_CHARACTERS,
+        )
+
+
+class RecoveryPages(LoginSteps):
+    """Forgotten passwords: a link by mail to the recovery address, or from an administrator."""
+
+    def forgot_form(self, request: WebRequest, problem: str = "") -> bytes:
+        return self._context.page(request, "account/forgot.html", problem, 410, is_sent=False)
+
+    async def forgot(self, request: WebRequest) -> bytes:
+        """Send a link to the recovery address. The response does not tell whether there is one."""
+        name = self._user_name(request.form().text("name", ""))
+        cloud_url = self._context.config.lb_url
+        await self._joining.recovery.request_link(name, request.client_address, cloud_url)
+        return self._context.page(request, "account/forgot.html", is_sent=True)
+
+    async def reset_form(self, request: WebRequest) -> bytes:
+        name, token = request.query.text("name", ""), request.query.text("token", "")
+        try:
+            link, _ = await self._cloud.accounts.check_reset_token(name, token)
+        except InvalidLink as error:
+            return self.forgot_form(request, message_of(error))
+        return await self._reset_page(request, link, name, token)
+
+    async def reset(self, request: WebRequest) -> bytes:
+        """Set a new password with a reset link, and log in."""
+        form = request.form()
+        name, token, new = form.text("name", ""), form.text("token", ""), form.text("new", "")
+        try:
+            link, _ = await self._cloud.accounts.check_reset_token(name, token)
+            if new != form.text("again", ""):
+                raise BadPassword(tr("The passwords don't match."))
+            account = await self._joining.recovery.choose_password(
+                name, token, new, request.client_address, revokes=bool(form.text("revoke", ""))
+            )
+        except InvalidLink as error:
+            return self.forgot_form(request, message_of(error))
+        except BadPassword as error:
+            return await self._reset_page(request, link, name, token, message_of(error))
+        if account.disabled:
+            return see_other(request, "/login")
+        return await self._continue_login(request, account)
+
+    async def _reset_page(
+        self, request: WebRequest, link: ResetLink, name: str, token: str, problem: str = ""
+    ) -> bytes:
+        return self._context.page(
+            request,
+            "account/reset.html",
+            name=name,
+            token=token,
+            link=link,
+            revokes=bool(problem and request.form().text("revoke", "")),
+            is_invited=await self._joining.recovery.is_invited(name),
             problem=problem,
             min_characters=MIN_CHARACTERS,
         )

@@ -14,8 +14,8 @@ from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.store.client.directory import NoSuchNode
-from penncloud.web.admin._addresses import AddressPages
-from penncloud.web.admin._audit import AuditPages
+from penncloud.web.admin._activity import AuditPages, JobPages
+from penncloud.web.admin._addresses import AddressPages, RoomPages
 from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import AddMachinePages, ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
@@ -23,11 +23,9 @@ from penncloud.web.admin._dns import DnsPages
 from penncloud.web.admin._graphs import HistoryPages
 from penncloud.web.admin._groups import GroupPages
 from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
-from penncloud.web.admin._jobs import JobPages
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
 from penncloud.web.admin._overview import OverviewPages
-from penncloud.web.admin._rooms import RoomPages
 from penncloud.web.admin._settings import SettingsPages
 from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application

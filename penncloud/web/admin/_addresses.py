@@ -1,4 +1,4 @@
-"""Admin pages "Addresses" and "Groups": the lists of aliases and groups, which share a form."""
+"""Admin pages with the addresses of aliases, groups and rooms. The first two share a form."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.collections.collections import BadCollection, NoSuchCollection
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup
@@ -143,3 +144,39 @@ class AddressPages(AdminPages):
 def _starts(request: WebRequest) -> dict[str, str]:
     """Return the arguments that select a later page."""
     return {"aliases": name} if (name := request.query.text("aliases", "")) else {}
+
+
+class RoomPages(AdminPages):
+    done = {
+        "create": tr("Created."),
+        "save": tr("Saved."),
+        "delete": tr("Deleted with its bookings."),
+    }
+
+    async def show(
+        self, request: WebRequest, problem: str = "", entered: Mapping[str, str] | None = None
+    ) -> bytes:
+        rooms = await self._cloud.scheduling.rooms.all()
+        return self._page(request, "rooms", problem, rooms=rooms, entered=entered or {})
+
+    async def change(self, request: WebRequest, action: str) -> bytes:
+        if action not in self.done:
+            raise WebError(404, tr("There is no page at this address."))
+        form, rooms, actor = request.form(), self._cloud.scheduling.rooms, request.login.name
+        entered = {key: form.text(key, "") for key in ("name", "title", "description", "kind")}
+        name = entered["name"].strip().lower()
+        try:
+            if action == "delete":
+                await rooms.delete(actor, name)
+            else:
+                await rooms.put(
+                    actor,
+                    name,
+                    entered["title"],
+                    entered["description"],
+                    "instrument" if entered["kind"] == "instrument" else "room",
+                    is_new=action == "create",
+                )
+        except (BadCollection, NoSuchCollection) as error:
+            return await self.show(request, sentence(error), entered if action == "create" else {})
+        return see_other(request, f"/admin/rooms?done={action}")

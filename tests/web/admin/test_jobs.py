@@ -9,7 +9,7 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.migrations import Migration
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
-from penncloud.web.admin._jobs import PER_PAGE
+from penncloud.web.admin._activity import PER_PAGE
 from tests.harness.extra_feature import add_feature
 from tests.web.core.test_application import FrontendTests
 

@@ -1,17 +1,39 @@
-"""The entries of the audit log, and its rows.
+"""The entries of the audit log, its rows, and their writer.
 
 The key of an entry begins with its time, so a reverse scan reads the newest entries first, and writing an
 entry again replaces it.
+
+An action waits a moment for its entry, so that the log has it when the action is confirmed. Once the store
+has been slower than that, nobody waits until the writer has caught up. One mutation is in flight at a time,
+with all entries that have arrived meanwhile, so a burst of logins adds little to the load of the store.
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict
+from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final
 
 import msgspec
+from twisted.internet.defer import Deferred
+from twisted.logger import Logger
 
-from penncloud.services.base.records import COUNTER, Layout, RowKind, json_of
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.records import COUNTER, Layout, Row, RowKind, json_of
+from penncloud.store.table import (
+    Conflict,
+    PutCell,
+    SubOperation,
+)
+
+# Of the entries in memory: about 25,000 logins. Beyond it, the oldest go to the log of the process.
+MAX_WAITING_BYTES: Final = 4_000_000
+WAIT_S: Final = 1.0
+RETRY_S: Final = 2.0
+_DEADLINE_S: Final = 5.0
+_BATCH_ENTRIES: Final = 100
+_BATCH_BYTES: Final = 64_000
 
 
 class AuditEntry(msgspec.Struct, frozen=True):
@@ -49,3 +71,120 @@ LOGINS_ROW: Final = RowKind(
 FAILURES_ROW: Final = RowKind(
     "audit-failures", "The latest failed logins.", includes=[_BOUNDED_LOG]
 )
+
+
+class AuditWriter:
+    """Writes the entries of one row, later if the store is busy or unavailable.
+
+    `max_entries` bounds the row, and then no entry may be written twice.
+    """
+
+    _log = Logger()
+
+    def __init__(self, row: Row, reactor: Any, max_entries: int = 0) -> None:
+        self._reactor = reactor
+        self._row = row.with_deadline(_DEADLINE_S)
+        self._max_entries = max_entries
+        self._waiting: OrderedDict[str, PutCell] = OrderedDict()
+        self._waiting_bytes = 0
+        # It is repeated unchanged, so its first entry tells whether an earlier attempt has succeeded.
+        self._batch: dict[str, PutCell] = {}
+        self._callers: dict[Deferred[None], None] = {}  # an ordered set
+        self._retry: Any = None
+        self._is_writing = self._is_behind = self._is_stopped = False
+
+    @property
+    def pending(self) -> int:
+        """Number of entries that are not in the store yet."""
+        return len(self._batch | self._waiting)
+
+    async def write(self, entry: AuditEntry) -> None:
+        position = entry.position
+        old, new = self._waiting.get(position), ENTRIES[position].put(entry)
+        self._waiting_bytes += len(new.value) - (0 if old is None else len(old.value))
+        self._waiting[position] = new
+        while self._waiting_bytes > MAX_WAITING_BYTES:
+            self._give_up(self._take_oldest()[1])
+        if not self._is_behind:
+            await self.flush()
+
+    async def flush(self, timeout_s: float = WAIT_S) -> None:
+        """Wait until all entries are stored, an attempt has failed, or the time is over."""
+        self._start()
+        if self._is_writing:
+            ended: Deferred[None] = Deferred(self._callers.pop)
+            self._callers[ended] = None
+            await ended.addTimeout(timeout_s, self._reactor, onTimeoutCancel=self._fall_behind)
+
+    async def stop(self) -> None:
+        """Make a last attempt before the process ends."""
+        self._is_stopped = True
+        await self.flush(_DEADLINE_S)
+        for entry in (self._batch | self._waiting).values():
+            self._give_up(entry)
+
+    def _fall_behind(self, *_: object) -> None:
+        self._is_behind = True
+
+    def _give_up(self, entry: PutCell) -> None:
+        self._log.warn("cannot store {entry} in the audit log", entry=entry.value.decode())
+
+    def _start(self) -> None:
+        if self._retry is not None and self._retry.active():
+            self._retry.cancel()
+        if not self._is_writing:
+            self._is_writing = True
+            Deferred.fromCoroutine(self._write_all())
+
+    async def _write_all(self) -> None:
+        try:
+            while self._batch or self._waiting:
+                await self._write_batch()
+            self._is_behind = False
+        except PennCloudError as error:
+            self._log.warn(
+                "{count} audit entries are not stored yet: {error}", count=self.pending, error=error
+            )
+            self._is_behind = True
+            if not self._is_stopped:
+                self._retry = self._reactor.callLater(RETRY_S, self._start)
+        finally:
+            self._is_writing = False
+            callers, self._callers = list(self._callers), {}
+            for each in callers:
+                if not each.called:
+                    each.callback(None)
+
+    def _take_oldest(self) -> tuple[str, PutCell]:
+        position, entry = self._waiting.popitem(last=False)
+        self._waiting_bytes -= len(entry.value)
+        return position, entry
+
+    def _take_batch(self) -> dict[str, PutCell]:
+        batch: list[tuple[str, PutCell]] = []
+        rest_bytes = max(0, self._waiting_bytes - _BATCH_BYTES)
+        while self._waiting_bytes > rest_bytes and len(batch) < _BATCH_ENTRIES:
+            batch.append(self._take_oldest())
+        return dict(batch)
+
+    async def _write_batch(self) -> None:
+        batch = self._batch = self._batch or self._take_batch()
+        operations: list[SubOperation] = [*batch.values()]
+        if self._max_entries:
+            is_new = ENTRIES[next(iter(batch))].if_missing()
+            operations = [is_new, *operations, COUNT.add(len(batch))]
+        is_full = False
+        with suppress(Conflict):
+            result = await self._row.mutate(operations)
+            is_full = any(count > self._max_entries for count in result.sums)
+        self._batch = {}
+        if is_full:
+            await self._delete_oldest()
+
+    async def _delete_oldest(self) -> None:
+        oldest = await self._row.page(ENTRIES, _BATCH_ENTRIES)
+        # If another process deletes the same entries, only one of them may count that.
+        conditions = [each.if_unchanged() for each in oldest]
+        deletions = [each.delete() for each in oldest]
+        with suppress(Conflict):
+            await self._row.mutate([*conditions, *deletions, COUNT.add(-len(deletions))])

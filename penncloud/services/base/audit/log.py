@@ -1,7 +1,7 @@
 """Audit log: the actions of administrators on servers, accounts, mail addresses and queued mail.
 
 An unavailable store must not prevent an action: it may be the start of the storage server that holds this
-row. So `writer` keeps entries in memory until the store takes them. The process log has all of them.
+row. So the writer keeps entries in memory until the store takes them. The process log has all of them.
 
 Sign-ups and logins have the same form in further rows, see `identity.logins.login_log`.
 """
@@ -23,8 +23,8 @@ from penncloud.services.base.audit.entries import (
     FAILURES_ROW,
     LOGINS_ROW,
     AuditEntry,
+    AuditWriter,
 )
-from penncloud.services.base.audit.writer import AuditWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import RowKind
 from penncloud.services.formats.csv_tables import write_rows

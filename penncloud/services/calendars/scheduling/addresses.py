@@ -16,7 +16,7 @@ from penncloud.services.calendars.scheduling.participants import attendees
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
 from penncloud.services.cooperation import Post
 from penncloud.services.formats.addresses import comparable
-from penncloud.services.identity.locales import Locales
+from penncloud.services.identity.people import Locales
 
 AT_ONCE: Final = 16
 MAX_LISTED: Final = MAX_ATTENDEES + 1  # with the organizer

@@ -17,8 +17,7 @@ from twisted.logger import Logger
 from penncloud.platform.cache import Cache
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
-from penncloud.services.base.audit.entries import FAILURES_ROW, LOGINS_ROW, AuditEntry
-from penncloud.services.base.audit.writer import AuditWriter
+from penncloud.services.base.audit.entries import FAILURES_ROW, LOGINS_ROW, AuditEntry, AuditWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import RowKind
 from penncloud.services.identity.accounts import find_account

@@ -1,18 +1,36 @@
-"""Admin page with the background jobs and the version of the data."""
+"""Admin pages of the cloud's activity: the audit log, and the jobs with the version of the data."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.audit.log import AUDIT_KINDS, AuditKind
 from penncloud.services.base.jobs.administration import DataStatus
 from penncloud.services.base.jobs.queue import NoSuchJob
 from penncloud.store.table import Unavailable
-from penncloud.web.admin._layout import AdminPages
-from penncloud.web.core.application import see_other
+from penncloud.web.admin._layout import CSV, AdminPages
+from penncloud.web.core.application import see_other, send_download
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 PER_PAGE: Final = 50
+
+
+class AuditPages(AdminPages):
+    async def show(self, request: WebRequest) -> bytes:
+        older, kind = request.query.text("older", ""), _kind(request)
+        if not older.isascii() or len(older) > 100:
+            raise WebError(400, tr("Invalid page address."))
+        page = await self._cloud.audit.page(older, PER_PAGE, kind)
+        return self._page(request, "audit", page=page, kind=kind, pending=self._cloud.audit.pending)
+
+    async def download(self, request: WebRequest) -> None:
+        await send_download(request, "audit-log.csv", CSV, self._cloud.audit.as_csv(_kind(request)))
+
+
+def _kind(request: WebRequest) -> AuditKind:
+    return next((each for each in AUDIT_KINDS if each == request.query.text("kind", "")), "all")
 
 
 class JobPages(AdminPages):
