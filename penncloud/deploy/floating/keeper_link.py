@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import os
-import sys
 from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 from twisted.internet.defer import Deferred, DeferredQueue
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.endpoints import ProcessEndpoint, UNIXClientEndpoint
+from twisted.internet.endpoints import UNIXClientEndpoint
 from twisted.internet.error import ConnectError
 from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
+from penncloud.deploy.agents.processes import ServerChild
 from penncloud.deploy.floating.orders import Order, Status
 from penncloud.deploy.systemd_units import KEEPER_SOCKET
-from penncloud.platform.children.commands import child_environment, python_command
+from penncloud.platform.children.commands import python_command
 from penncloud.rpc.endpoints import connect
 
 KEEPER_COMMAND: Final = tuple(python_command("penncloud.deploy.floating.keeper"))
@@ -43,7 +43,7 @@ class KeeperLink:
         timeout_s = _START_TIMEOUT_S if self._lines is None else _ANSWER_TIMEOUT_S
         if self._lines is None:
             try:
-                self._lines = await connect(self._endpoint(), _Lines)
+                self._lines = await self._connect()
             except ConnectError:
                 return Status(_NO_RIGHTS)
         self._lines.transport.write(msgspec.json.encode(order) + b"\n")
@@ -63,16 +63,16 @@ class KeeperLink:
             with suppress(DeferredTimeout):
                 await lines.ended.addTimeout(_END_TIMEOUT_S, self._reactor)
 
-    def _endpoint(self) -> Any:
-        if os.geteuid() == 0:
-            return ProcessEndpoint(
-                self._reactor, sys.executable, KEEPER_COMMAND, child_environment(os.environ)
-            )
-        return UNIXClientEndpoint(self._reactor, KEEPER_SOCKET)
+    async def _connect(self) -> _Lines:
+        if os.geteuid() != 0:
+            return await connect(UNIXClientEndpoint(self._reactor, KEEPER_SOCKET), _Lines)
+        child = _KeeperChild(self._reactor)
+        child.spawn(KEEPER_COMMAND)
+        return child.lines
 
 
 class _Lines(Protocol):
-    """Twisted's LineReceiver does not work with the transport of a ProcessEndpoint."""
+    """Twisted's LineReceiver does not work with the transport of a process."""
 
     transport: Any
 
@@ -89,3 +89,17 @@ class _Lines(Protocol):
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.ended.callback(None)
         self.answers.put(Status("the process that runs keepalived has ended"))
+
+
+class _KeeperChild(ServerChild):
+    """Connects `lines` to its stdin and stdout."""
+
+    def __init__(self, reactor: Any) -> None:
+        self.lines = _Lines()
+        super().__init__(reactor, "keeper", lambda _: self.lines.connectionLost())
+
+    def connectionMade(self) -> None:
+        self.lines.makeConnection(self.transport)
+
+    def outReceived(self, data: bytes) -> None:
+        self.lines.dataReceived(data)

@@ -78,7 +78,10 @@ class Child(ProcessProtocol):
         variables: Mapping[str, str] = os.environ,
         timeout_s: float | None = None,
     ) -> ProcessExit:
-        """Execute a program and wait for its end. Cancelling kills it. Raises OSError."""
+        """Execute a program and wait for its end. Cancelling kills it. Raises OSError.
+
+        The timeout kills only the program. If a child of it keeps its output open, this waits for that, too.
+        """
         self.spawn(command, variables)
         if timeout_s is not None:
             self.kill_after(timeout_s)
