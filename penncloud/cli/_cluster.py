@@ -6,12 +6,13 @@ import argparse
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import Final, cast
+from typing import Final
 
 import msgspec
 from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
+from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.cloud_access import CloudClient, read_records_key
 from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.layout import Layout
@@ -20,17 +21,16 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.services.identity.user_names import user_name, user_names
-from penncloud.store.client.connect import started
+from penncloud.store.client.connect import StoreTable, started
 from penncloud.store.client.database_records import RecordsKey
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, ServerDirectory
-from penncloud.store.table import Table, Unavailable
+from penncloud.store.table import Unavailable
 
 _POLL_S: Final = 0.5
 
 CoordinatorCommand = Callable[[CoordinatorClient, Environment], Awaitable[int]]
-DirectoryCommand = Callable[[ServerDirectory, Environment], Awaitable[int]]
-AccessCommand = Callable[[CloudClient, Environment], Awaitable[int]]
-TableCommand = Callable[[Table, Environment], Awaitable[int]]
+DirectoryCommand = Callable[[CloudClient, Environment], Awaitable[int]]
+TableCommand = Callable[[StoreTable, Environment], Awaitable[int]]
 
 
 def add_data_option(parser: argparse._ActionsContainer) -> None:
@@ -99,6 +99,17 @@ def get_user_names(arguments: argparse.Namespace, words: Sequence[str]) -> list[
     return names
 
 
+def get_optional_names(arguments: argparse.Namespace, words: Sequence[str]) -> list[str]:
+    """Like `get_user_names`, for a list that can be empty."""
+    return get_user_names(arguments, words) if "".join(words).strip() else []
+
+
+def require_domains(arguments: argparse.Namespace) -> None:
+    """Raise ConfigurationError unless `get_cluster` knows the mail domains."""
+    if arguments.coordinators:
+        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+
+
 def _get_domains(arguments: argparse.Namespace, typed: str) -> list[str]:
     """Return the domains in which the addresses in an argument are users. Raises as `get_cluster`."""
     if "@" not in typed.lstrip("@"):
@@ -151,6 +162,12 @@ def get_directory(
     )
 
 
+def get_control(
+    arguments: argparse.Namespace, environment: Environment, directory: ServerDirectory
+) -> AgentControl:
+    return connector_of(arguments).connect_agents(environment, directory, get_agents(arguments))
+
+
 def with_coordinators(arguments: argparse.Namespace, command: CoordinatorCommand) -> int:
     """Run a command with a connection to the coordinators. Return its exit code."""
 
@@ -164,13 +181,8 @@ def with_coordinators(arguments: argparse.Namespace, command: CoordinatorCommand
     return with_directory(arguments, run)
 
 
-def with_cloud_access(arguments: argparse.Namespace, command: AccessCommand) -> int:
-    """Run a command with the records and the view, on either engine. Return its exit code."""
-    return with_directory(arguments, cast(DirectoryCommand, command))
-
-
 def with_directory(arguments: argparse.Namespace, command: DirectoryCommand) -> int:
-    """Run a command with the directory of servers. Return its exit code."""
+    """Run a command with the directory of servers, on either engine. Return its exit code."""
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:

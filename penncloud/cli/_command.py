@@ -8,6 +8,7 @@ import getpass
 import re
 import sys
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -116,6 +117,13 @@ def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str
         for row in cells
     )
     return "\n".join(lines)
+
+
+def format_time(time: datetime | float | None) -> str:
+    """Format a time in UTC, or a Unix time, for a table."""
+    if isinstance(time, int | float):
+        time = datetime.fromtimestamp(time, UTC)
+    return "never" if time is None else f"{time:%Y-%m-%dT%H:%M:%SZ}"
 
 
 def print_list(

@@ -5,9 +5,12 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+from penncloud.cli._connector import connector_of
 from penncloud.deploy.data_directory.configuration import public_url, read_topology
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Http, Smtp, read_file, section
+from penncloud.platform.dns.lookups import DnsClient
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 
 
@@ -48,3 +51,9 @@ def smtp_section(arguments: argparse.Namespace) -> Smtp:
     path = arguments.config or str(Layout.at(arguments.data).first_configuration("smtp"))
     document = read_file(path) if Path(path).exists() else {}
     return section(Smtp, document.get("smtp", {}), f"{path}: [smtp]")
+
+
+def get_public_dns(arguments: argparse.Namespace, environment: Environment) -> DnsClient:
+    """Return a client that sees the cloud's records as other mail servers do. Raises ConfigurationError."""
+    server = smtp_section(arguments).resolver
+    return DnsClient(connector_of(arguments).public_resolver(environment, server))

@@ -5,11 +5,9 @@ from __future__ import annotations
 import argparse
 from typing import cast
 
-from penncloud.cli._connector import connector_of
-from penncloud.cli._servers import smtp_section
+from penncloud.cli._servers import get_public_dns
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.machines.machine_secrets import MachineSecrets
-from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.outside_http import Outside
 from penncloud.services.cloud import Cloud
@@ -18,10 +16,7 @@ from penncloud.services.health.thefts import Thefts
 
 def public_dns(arguments: argparse.Namespace, environment: Environment) -> Outside:
     """Return the `Outside` of a cloud that sees its records in DNS as other mail servers do."""
-    resolver = connector_of(arguments).public_resolver(
-        environment, smtp_section(arguments).resolver
-    )
-    return Outside(environment.reactor, DnsClient(resolver))
+    return Outside(environment.reactor, get_public_dns(arguments, environment))
 
 
 def thefts_of(arguments: argparse.Namespace, cloud: Cloud) -> Thefts:

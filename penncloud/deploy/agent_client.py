@@ -13,7 +13,7 @@ import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
-from penncloud.platform.config import Cluster, parse_address
+from penncloud.platform.config import parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.client import RpcClient
@@ -108,11 +108,7 @@ class AgentControl:
     """
 
     def __init__(
-        self,
-        environment: Environment,
-        cluster: Cluster,
-        directory: ServerDirectory,
-        fallback: Sequence[str] = (),
+        self, environment: Environment, directory: ServerDirectory, fallback: Sequence[str] = ()
     ) -> None:
         self._environment = environment
         self._directory = directory

@@ -1,6 +1,6 @@
 """The records and the view of a cloud with the administrator's rights, on both engines.
 
-Duties share `SupervisingAgent.cloud`. Commands use `open_cloud`, or `cli._cluster.with_cloud_access`.
+Duties share `SupervisingAgent.cloud`. Commands use `open_cloud`, or `cli._cluster.with_directory`.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -12,12 +12,10 @@ import msgspec
 import treq
 from attrs import evolve
 from treq.client import HTTPClient
-from twisted.internet.defer import CancelledError, Deferred, gatherResults
+from twisted.internet.defer import Deferred, gatherResults
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.endpoints import wrapClientTLS
 from twisted.internet.error import ConnectError
-from twisted.internet.protocol import Factory
-from twisted.internet.protocol import Protocol as TwistedProtocol
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.web.client import Agent as HttpAgent
@@ -30,7 +28,7 @@ from penncloud.deploy.agents.agent import SupervisingAgent
 from penncloud.deploy.agents.configuration_duty import ConfigurationDuty
 from penncloud.deploy.agents.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
 from penncloud.deploy.agents.processes import end_orphans
-from penncloud.deploy.cloud_access import ensure_records_key
+from penncloud.deploy.cloud_access import as_administrator, ensure_records_key
 from penncloud.deploy.data_directory import cluster_file, url_choice
 from penncloud.deploy.data_directory.certificates import (
     Renewal,
@@ -78,8 +76,8 @@ from penncloud.platform.config import (
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.request_url import request_url
-from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
-from penncloud.rpc.endpoints import address_text, client_endpoint
+from penncloud.platform.tls import UnverifiedTls
+from penncloud.rpc.endpoints import address_text, can_connect, client_endpoint
 from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.services.common import Common
 from penncloud.services.identity.user_names import user_name
@@ -260,14 +258,10 @@ class LocalCluster:
         if self._agent is not None:
             self._agent.kill()
 
-    @asynccontextmanager
-    async def open_table(self) -> AsyncIterator[Table]:
+    def open_table(self) -> AbstractAsyncContextManager[Table]:
         """Connect to the store with the administrator's certificate."""
         cluster = read_cluster(self._layout)
-        credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
-        table = connect_table(evolve(self._environment, credentials=credentials), cluster)
-        async with started(table):
-            yield table
+        return started(connect_table(as_administrator(self._environment, cluster), cluster))
 
     async def wait_until_ready(self, timeout_s: float, stop: Deferred[None]) -> str:
         """Wait until every server listens and the login page loads. Return the URL for browsers.
@@ -359,21 +353,14 @@ class LocalCluster:
     async def _wait_for_port(self, server: Server, cancelled: Callable[[], bool]) -> None:
         clock = self._environment.reactor
         host = local_address(self.agent.topology.host_of(server))
-        endpoint = client_endpoint(clock, host, server.port, _CONNECT_TIMEOUT_S)
-        factory = Factory.forProtocol(TwistedProtocol)
-        factory.noisy = False
         # A coordinator that was replaced while the machine was off is deleted during the start.
         process = self.agent.processes.get(server.id)
         while not cancelled() and process is not None and server.id in self.agent.processes:
-            try:
-                connection: Any = await endpoint.connect(factory)
-            except (ConnectError, CancelledError):
-                await deferLater(clock, _POLL_S)
-            else:
-                connection.transport.loseConnection()
+            if await can_connect(clock, host, server.port, _CONNECT_TIMEOUT_S):
                 self._have_listened.add(server.id)
                 self._report_server(server.id, f"ready (pid {process.pid})")
                 return
+            await deferLater(clock, _POLL_S)
 
     def _process_changed(self, process: SupervisedProcess) -> None:
         if process.state == "waiting":

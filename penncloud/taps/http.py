@@ -118,5 +118,5 @@ def connect_backend(environment: Environment, cluster: Cluster, role: Http) -> B
 
     table = connect_table(environment, cluster)
     directory = connect_directory(environment, cluster, table)
-    control = AgentControl(environment, cluster, directory, [role.agent])
+    control = AgentControl(environment, directory, [role.agent])
     return Backend(table, table, directory, control, connections=(table, directory))

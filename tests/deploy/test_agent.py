@@ -73,7 +73,7 @@ class AgentTests(TestCase):
         )
 
     def control(self, *fallback: str) -> AgentControl:
-        return AgentControl(self.environment, self.cluster, self.directory, fallback)
+        return AgentControl(self.environment, self.directory, fallback)
 
     def state(self, node_id: str) -> str:
         return self.agent.processes[node_id].state

@@ -80,7 +80,7 @@ class AgentTests(TestCase):
         await self.agent.start()
         self.addCleanup(lambda: Deferred.fromCoroutine(self.agent.stop()))
         self.address = f"127.0.0.1:{self.agent.port}"
-        self.control = AgentControl(self.environment, Cluster(), MemoryDirectory(), [self.address])
+        self.control = AgentControl(self.environment, MemoryDirectory(), [self.address])
 
     async def test_stop_start_restart(self) -> None:
         await self.control.stop("storage-7")
@@ -104,9 +104,7 @@ class AgentTests(TestCase):
                 self.environment, document, Cluster(), Agent(port=0), self.systemctl
             )
             await agent.start()
-            control = AgentControl(
-                self.environment, Cluster(), MemoryDirectory(), [f"127.0.0.1:{agent.port}"]
-            )
+            control = AgentControl(self.environment, MemoryDirectory(), [f"127.0.0.1:{agent.port}"])
             await control.restart("http-1")
             await agent.stop()
             self.assertIn((verb, "penncloud-http.service"), self.systemctl.calls)

@@ -61,7 +61,7 @@ class MemoryConnector(Connector):
     def connect_directory(self, environment, cluster, *, deadline_s, key=None):
         return self.directory
 
-    def connect_agents(self, environment, cluster, directory, fallback):
+    def connect_agents(self, environment, directory, fallback):
         return self.control
 
     def public_resolver(self, environment, server):

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
-from penncloud.cli._command import DONE, add_command, format_json, format_table
+from penncloud.cli._command import DONE, add_command, print_list
 from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups._source import Source
@@ -70,7 +70,7 @@ def run_backup(arguments: argparse.Namespace) -> int:
         return _back_up(arguments)
     with open_repository(arguments) as repository, Progress() as progress:
         if arguments.list:
-            return _list(repository, as_json=arguments.json)
+            return _list(arguments, repository)
         if arguments.verify:
             return _verify(repository, arguments.verify, progress)
         repository.open_to_write()
@@ -123,7 +123,7 @@ def _find_key(
     return key
 
 
-def _list(repository: Repository, *, as_json: bool) -> int:
+def _list(arguments: argparse.Namespace, repository: Repository) -> int:
     rows, backups = [], []
     for name in repository.names():
         manifest = repository.manifest(name)
@@ -133,7 +133,7 @@ def _list(repository: Repository, *, as_json: bool) -> int:
         note = f"incomplete: {manifest.missing:,} missing" if manifest.missing else ""
         rows.append((name, time, manifest.cells, manifest.bytes, manifest.new_bytes, note))
     header = ("NAME", "TIME", "CELLS", "BYTES", "NEW BYTES", "")
-    print(format_json(backups=backups) if as_json else format_table(header, rows))
+    print_list(arguments, header, rows, backups=backups)
     return DONE
 
 

@@ -13,9 +13,8 @@ from typing import Any, Final
 import msgspec
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
+from penncloud.cli._cluster import add_cluster_options, get_cluster, with_table
 from penncloud.cli._command import DONE, actor, add_command, add_group, add_json_option, format_json
-from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.backups._source import Source, open_confirmations
 from penncloud.cli.backups._target import (
@@ -39,7 +38,7 @@ from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.backups.storage.targets import open_target
 from penncloud.services.cloud import DECLARATIONS, Cloud
-from penncloud.store.client.connect import started
+from penncloud.store.client.connect import StoreTable
 
 _DEFAULTS: Final = Plan(target="")
 _NUMBERS: Final = {
@@ -262,13 +261,12 @@ def _run(arguments: argparse.Namespace) -> int:
             # A finding reports it. If the job failed, it would be repeated without need.
             print(problem)
 
-    async def run(environment: Environment) -> int:
+    async def run(table: StoreTable, environment: Environment) -> int:
         # The reactor would wait for the end of a check, which can take hours. A run may die at any point.
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_DFL)
-        async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
-            with Progress() as progress:
-                await follow(Source(arguments, environment, table, progress), environment, progress)
+        with Progress() as progress:
+            await follow(Source(arguments, environment, table, progress), environment, progress)
         return DONE
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return with_table(arguments, run)

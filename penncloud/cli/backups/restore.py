@@ -11,18 +11,16 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from twisted.internet.defer import maybeDeferred
 from twisted.internet.task import deferLater
 
 from penncloud.cli._cluster import (
     add_cluster_options,
-    get_agents,
     get_cluster,
-    get_credentials,
+    get_control,
     get_directory,
+    with_table,
 )
 from penncloud.cli._command import DONE, add_command
-from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
 from penncloud.cli.backups._restore_domain import choose_domains
@@ -61,7 +59,7 @@ from penncloud.services.backups.storage.restore import (
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.cluster.configuration import read_report
 from penncloud.services.health.reports import is_running, read_reports
-from penncloud.store.client.connect import take_snapshot
+from penncloud.store.client.connect import StoreTable, started, take_snapshot
 from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.table import Unavailable
 
@@ -189,14 +187,9 @@ def _restore(
 ) -> int:
     cluster = get_cluster(arguments)
 
-    async def run(environment: Environment) -> int:
+    async def run(table: StoreTable, environment: Environment) -> int:
         directory = get_directory(arguments, environment, cluster)
-        directory.start()
-        control = connector_of(arguments).connect_agents(
-            environment, cluster, directory, get_agents(arguments)
-        )
-        table = connector_of(arguments).connect_table(environment, cluster)
-        table.start()
+        control = get_control(arguments, environment, directory)
         cloud = Cloud(table, environment, cluster, directory=directory)
         target = Target(
             table,
@@ -208,7 +201,7 @@ def _restore(
             cloud.features,
             progress.show,
         )
-        try:
+        async with started(directory):
             check_data_version(repository, manifest, target.features)
             writers = await _running_writers(directory, control)
             if writers and not arguments.stop_frontends:
@@ -236,12 +229,9 @@ def _restore(
                 await _restore_settings(cloud, manifest, progress)
             if not is_new:
                 await wait_until_serving(environment, directory, before)
-        finally:
-            await maybeDeferred(table.stop)
-            await directory.stop()
         return DONE
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return with_table(arguments, run)
 
 
 async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress) -> None:
@@ -269,9 +259,7 @@ async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress
     progress.print(f"Restoring settings: {', '.join(values)}")
     changes = shared.CloudConfiguration(values, saved.paths)
     try:
-        await _configuration.change(
-            cloud, argparse.Namespace(wait_timeout=_SETTINGS_WAIT_S), changes
-        )
+        await _configuration.change(cloud, changes, _SETTINGS_WAIT_S)
     except PennCloudError as error:
         raise PennCloudError(f"the data is restored, but not the settings: {error}") from error
 

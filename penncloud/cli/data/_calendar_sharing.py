@@ -8,7 +8,7 @@ from typing import Any, get_args
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
-from penncloud.cli._command import actor, add_command, add_json_option, format_json, format_table
+from penncloud.cli._command import actor, add_command, add_json_option, print_list
 from penncloud.services.calendars.administration import CalendarAdministration
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, ShareRight
@@ -78,16 +78,13 @@ def with_owner(
 def _shares(arguments: argparse.Namespace) -> int:
     async def show(admin: CalendarAdministration, owner: str) -> None:
         shares, link = await admin.shares(actor(), owner, arguments.calendar)
-        if arguments.json:
-            print(format_json(shares=shares, link=link))
-        else:
-            rows: list[tuple[str, ...]] = [
-                (x.name, "group" if x.is_group else "user", x.right) for x in shares
-            ]
-            if link:
-                note = " (suspended)" if link.state == "suspended" else ""
-                rows.append((link.path, "link", link.right + note))
-            print(format_table(("RECIPIENT", "KIND", "RIGHT"), rows))
+        rows: list[tuple[str, ...]] = [
+            (x.name, "group" if x.is_group else "user", x.right) for x in shares
+        ]
+        if link:
+            note = " (suspended)" if link.state == "suspended" else ""
+            rows.append((link.path, "link", link.right + note))
+        print_list(arguments, ("RECIPIENT", "KIND", "RIGHT"), rows, shares=shares, link=link)
 
     return with_owner(arguments, show)
 
@@ -123,13 +120,9 @@ def _subscribe(arguments: argparse.Namespace) -> int:
 def _subscriptions(arguments: argparse.Namespace) -> int:
     async def show(admin: CalendarAdministration, user: str) -> None:
         found = await admin.subscriptions(actor(), user)
-        if arguments.json:
-            print(format_json(subscriptions=found))
-        else:
-            rows = [
-                (x.key, x.title, x.url, x.problem or ("ok" if x.updated else "waiting"))
-                for x in found
-            ]
-            print(format_table(("KEY", "NAME", "URL", "STATE"), rows))
+        rows = [
+            (x.key, x.title, x.url, x.problem or ("ok" if x.updated else "waiting")) for x in found
+        ]
+        print_list(arguments, ("KEY", "NAME", "URL", "STATE"), rows, subscriptions=found)
 
     return with_owner(arguments, show)

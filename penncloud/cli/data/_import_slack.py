@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._cluster import add_cluster_options, require_domains
 from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._progress import ImportProgress
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -53,8 +53,7 @@ def add_slack_command(sources: Any) -> None:
 
 
 def _import(arguments: argparse.Namespace) -> int:
-    if arguments.coordinators:
-        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+    require_domains(arguments)
     try:
         mapping = arguments.mapping.read_bytes() if arguments.mapping else b""
     except OSError as error:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._cluster import add_cluster_options, get_user_name, require_domains
 from penncloud.cli._command import actor, add_command, add_json_option, format_json, read_input
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
@@ -70,8 +70,8 @@ def _run_forward(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.user)
     if arguments.no_copy and not arguments.addresses:
         raise ConfigurationError("--no-copy needs the addresses to forward to")
-    if arguments.addresses and arguments.coordinators:
-        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+    if arguments.addresses:
+        require_domains(arguments)
 
     async def run(cloud: Cloud) -> None:
         await get_account(cloud.table, user)

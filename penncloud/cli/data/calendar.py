@@ -7,14 +7,7 @@ import sys
 from typing import Any
 
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import (
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.cli.data._calendar_sharing import add_sharing_actions, with_owner
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.administration import CalendarAdministration
@@ -39,12 +32,9 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     async def show(admin: CalendarAdministration, owner: str) -> None:
         views = await admin.calendars(owner)
-        if arguments.json:
-            found = [{"key": x.key, "title": x.title, "events": x.collection.count} for x in views]
-            print(format_json(calendars=found))
-        else:
-            rows = [(x.key, x.title, str(x.collection.count)) for x in views]
-            print(format_table(("KEY", "NAME", "EVENTS"), rows))
+        found = [{"key": x.key, "title": x.title, "events": x.collection.count} for x in views]
+        rows = [list(each.values()) for each in found]
+        print_list(arguments, ("KEY", "NAME", "EVENTS"), rows, calendars=found)
 
     return with_owner(arguments, show)
 

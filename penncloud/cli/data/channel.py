@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_user_names
+from penncloud.cli._cluster import add_cluster_options, get_optional_names, get_user_names
 from penncloud.cli._command import (
     actor,
     add_command,
@@ -116,7 +116,7 @@ def _show(arguments: argparse.Namespace) -> int:
 
 
 def _create(arguments: argparse.Namespace) -> int:
-    members = _names(arguments, arguments.members)
+    members = get_optional_names(arguments, arguments.members)
 
     async def create(cloud: Cloud, by: str) -> str:
         access = await cloud.chat.admin.create(
@@ -135,7 +135,7 @@ def _set(arguments: argparse.Namespace) -> int:
     given = {"name": arguments.name, "topic": arguments.topic, "is_private": arguments.private}
     changes: Any = {field: value for field, value in given.items() if value is not None}
     if arguments.managers is not None:
-        changes["managers"] = tuple(sorted(_names(arguments, arguments.managers)))
+        changes["managers"] = tuple(sorted(get_optional_names(arguments, arguments.managers)))
     if not changes:
         raise ConfigurationError("name a setting, such as --topic; `channel show` lists them")
     return _update(arguments, changes)
@@ -172,7 +172,3 @@ def _delete(arguments: argparse.Namespace) -> int:
         print(f"Deleted #{channel.name}.")
 
     return with_cloud(arguments, delete)
-
-
-def _names(arguments: argparse.Namespace, words: list[str]) -> list[str]:
-    return get_user_names(arguments, words) if "".join(words).strip() else []

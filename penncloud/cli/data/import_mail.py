@@ -92,10 +92,8 @@ def _import_imap(arguments: argparse.Namespace) -> int:
         _read_password(f"Password of {arguments.login} at {arguments.host}: "),
         tls=not arguments.no_tls,
     )
-    try:
+    with closing(account):
         return _import(arguments, account)
-    finally:
-        account.close()
 
 
 def _read_password(prompt: str) -> str:

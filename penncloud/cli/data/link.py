@@ -7,14 +7,7 @@ from typing import Any, Final
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.public_links import LinkInfo
 
@@ -47,11 +40,8 @@ def _list(arguments: argparse.Namespace) -> int:
             links[-1].position if links else "", _PAGE_LINKS, owner
         ):
             links += page
-        if arguments.json:
-            print(format_json(links=links))
-        else:
-            header = ("LINK", "OWNER", "MADE BY", "STATE", "ACCESS", "LAST DAY", "PATH")
-            print(format_table(header, list(map(_row, links))))
+        header = ("LINK", "OWNER", "MADE BY", "STATE", "ACCESS", "LAST DAY", "PATH")
+        print_list(arguments, header, list(map(_row, links)), links=links)
 
     return with_cloud(arguments, show)
 

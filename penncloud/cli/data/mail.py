@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Any, Final
 
 from attrs import astuple, frozen
@@ -20,12 +19,11 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
     format_table,
+    format_time,
 )
-from penncloud.cli._connector import connector_of
-from penncloud.cli._servers import http_section, smtp_section
+from penncloud.cli._servers import get_public_dns, http_section, smtp_section
 from penncloud.cli.data import _mail_rules
 from penncloud.platform.config import parse_address
-from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import read_dns_report
@@ -244,13 +242,10 @@ def _run_dns(arguments: argparse.Namespace) -> int:
 
 
 def _run_rotate(arguments: argparse.Namespace) -> int:
-    smtp = smtp_section(arguments)
     domain = arguments.domain or get_cluster(arguments).domain
 
     async def rotate(cloud: Cloud) -> int:
-        environment = cloud.environment
-        dns = DnsClient(connector_of(arguments).public_resolver(environment, smtp.resolver))
-        keys = cloud.mail.dkim_keys(dns, domain)
+        keys = cloud.mail.dkim_keys(get_public_dns(arguments, cloud.environment), domain)
         try:
             key = await keys.rotate()
         except KeyNotPublished as error:
@@ -274,7 +269,7 @@ def record_checker(
 ) -> RecordChecker:
     """Return the checker of a domain whose mail server is `hostname`. Raises ConfigurationError."""
     smtp = smtp_section(arguments)
-    dns = DnsClient(connector_of(arguments).public_resolver(cloud.environment, smtp.resolver))
+    dns = get_public_dns(arguments, cloud.environment)
     smart_host = parse_address(smtp.smart_host)[0] if smtp.smart_host else ""
     keys = cloud.mail.dkim_keys(dns, domain)
     return RecordChecker(dns, keys, hostname, service_urls(arguments), smart_host)
@@ -336,4 +331,4 @@ def as_text(items: list[Item]) -> str:
 def _next_attempt(item: Item) -> str:
     if item.is_held or item.is_deleted:
         return "on hold" if item.is_held else "deleted"
-    return datetime.fromtimestamp(item.due, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return format_time(item.due)

@@ -5,19 +5,12 @@ from __future__ import annotations
 import argparse
 from typing import Any, get_args
 
-import msgspec
 from msgspec import UNSET
+from msgspec.structs import asdict
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import (
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.base.notifications import Level, MissedMail
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import local_text
@@ -64,11 +57,8 @@ def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         news = await cloud.feature(NotificationsFeature).admin.news(actor(), user)
         zone = (await cloud.people.get(user)).zone
-        if arguments.json:
-            print(format_json(**msgspec.structs.asdict(public_list(news))))
-        else:
-            rows = [(local_text(x.time, zone), x.kind, x.title, x.text) for x in news.notifications]
-            print(format_table(("TIME", "KIND", "TITLE", "TEXT"), rows))
+        rows = [(local_text(x.time, zone), x.kind, x.title, x.text) for x in news.notifications]
+        print_list(arguments, ("TIME", "KIND", "TITLE", "TEXT"), rows, **asdict(public_list(news)))
 
     return with_cloud(arguments, show)
 
@@ -91,11 +81,9 @@ def _settings(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         admin = cloud.feature(NotificationsFeature).admin
         settings = public_settings(await admin.change_settings(actor(), user, change))
-        if arguments.json:
-            print(format_json(**msgspec.structs.asdict(settings)))
-            return
         quiet = f"{settings.quiet_from} to {settings.quiet_until}" if settings.quiet_from else "-"
         others = ("quiet hours", quiet), ("missed mail", settings.missed_mail)
-        print(format_table(("SETTING", "VALUE"), [*settings.levels.items(), *others]))
+        rows = [*settings.levels.items(), *others]
+        print_list(arguments, ("SETTING", "VALUE"), rows, **asdict(settings))
 
     return with_cloud(arguments, show)

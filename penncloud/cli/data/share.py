@@ -7,14 +7,7 @@ from typing import Any
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
-from penncloud.cli._command import (
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.public_forms import Share, names_in
 
@@ -49,10 +42,8 @@ def _list(arguments: argparse.Namespace) -> int:
 
     async def show(cloud: Cloud) -> None:
         shares = await cloud.file_admin.shares(actor(), user)
-        if arguments.json:
-            print(format_json(shares=shares))
-        else:
-            print(format_table(("RECIPIENT", "ACCESS", "OWNER", "PATH"), list(map(_row, shares))))
+        header = ("RECIPIENT", "ACCESS", "OWNER", "PATH")
+        print_list(arguments, header, list(map(_row, shares)), shares=shares)
 
     return with_cloud(arguments, show)
 

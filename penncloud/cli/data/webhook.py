@@ -7,7 +7,14 @@ from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.cli._command import (
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    format_time,
+    print_list,
+)
 from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.webhooks import webhook_url
@@ -56,7 +63,7 @@ def _list(arguments: argparse.Namespace) -> int:
         found = await cloud.chat.webhooks.all(
             await cloud.chat.channels.open(SYSTEM, arguments.channel)
         )
-        rows = [(x.id, x.creator, f"{x.created:%Y-%m-%dT%H:%M:%SZ}", x.name) for x in found]
+        rows = [(x.id, x.creator, format_time(x.created), x.name) for x in found]
         header = ("ID", "USER", "CREATED", "NAME")
         print_list(arguments, header, rows, webhooks=found)
 

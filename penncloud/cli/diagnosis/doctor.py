@@ -14,16 +14,9 @@ from OpenSSL import crypto
 from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
 from twisted.internet.protocol import Protocol
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_directory, with_table
-from penncloud.cli._command import (
-    DONE,
-    FAILED,
-    actor,
-    add_command,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_cluster
+from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_option, print_list
 from penncloud.cli._servers import http_section, smtp_section
 from penncloud.cli._thefts import public_dns, thefts_of
 from penncloud.deploy.data_directory.layout import Layout
@@ -40,7 +33,7 @@ from penncloud.services.health.checks import Checks
 from penncloud.services.health.reports import TIMEOUT_S, is_running
 from penncloud.services.health.status import Health, Status
 from penncloud.store.client.directory import NodeInfo
-from penncloud.store.table import Table, Unavailable
+from penncloud.store.table import Unavailable
 
 _SYNC_COUNT: Final = 5
 
@@ -73,32 +66,26 @@ def run(arguments: argparse.Namespace) -> int:
     smtp = smtp_section(arguments) if is_mail_host else None
     http = http_section(arguments)
 
-    async def examine(table: Table, environment: Environment) -> int:
-        directory = get_directory(arguments, environment, cluster)
-        directory.start()
-        cloud = Cloud(table, environment, cluster, directory=directory)
-        try:
-            health = Health(cloud, Checks(cloud, http, smtp))
-            if arguments.accept is not None:
-                print(f"Accepted {', '.join(await health.accept(actor(), arguments.accept))}")
-                return DONE
-            if arguments.reopen is not None:
-                print(f"Reopened {', '.join(await health.reopen(actor(), arguments.reopen))}")
-                return DONE
-            own = _check_host(environment, arguments, cluster, configuration)
-            status, ports = await both(health.status(), _check_ports(environment, health.checks))
-            is_stolen = any(each.subject == thefts.SUBJECT for each in status.findings)
-            if is_stolen and not arguments.coordinators:
-                await _check_thefts(arguments, cloud)
-                status = await health.status()
-        finally:
-            await cloud.stop()
-            await directory.stop()
+    async def examine(cloud: Cloud) -> int:
+        environment = cloud.environment
+        health = Health(cloud, Checks(cloud, http, smtp))
+        if arguments.accept is not None:
+            print(f"Accepted {', '.join(await health.accept(actor(), arguments.accept))}")
+            return DONE
+        if arguments.reopen is not None:
+            print(f"Reopened {', '.join(await health.reopen(actor(), arguments.reopen))}")
+            return DONE
+        own = _check_host(environment, arguments, cluster, configuration)
+        status, ports = await both(health.status(), _check_ports(environment, health.checks))
+        is_stolen = any(each.subject == thefts.SUBJECT for each in status.findings)
+        if is_stolen and not arguments.coordinators:
+            await _check_thefts(arguments, cloud)
+            status = await health.status()
         status = status.including([*ports, *own])
-        _print(status, arguments.json)
+        _print(arguments, status)
         return FAILED if status.level == "bad" else DONE
 
-    return with_table(arguments, examine)
+    return with_cloud(arguments, examine, needs_directory=True, checks_version=False)
 
 
 async def _check_thefts(arguments: argparse.Namespace, cloud: Cloud) -> None:
@@ -108,10 +95,7 @@ async def _check_thefts(arguments: argparse.Namespace, cloud: Cloud) -> None:
         await thefts_of(arguments, cloud).check()
 
 
-def _print(status: Status, as_json: bool) -> None:
-    if as_json:
-        print(format_json(findings=status.findings, level=status.level, summary=status.summary))
-        return
+def _print(arguments: argparse.Namespace, status: Status) -> None:
     rows: list[tuple[str, str, str]] = []
     for finding in status.findings:
         rows.append(
@@ -119,7 +103,8 @@ def _print(status: Status, as_json: bool) -> None:
         )
         if finding.advice and not finding.accepted:
             rows.append(("", "", f"-> {finding.advice}"))
-    print(format_table(("LEVEL", "SUBJECT", "FINDING"), rows))
+    document = {"findings": status.findings, "level": status.level, "summary": status.summary}
+    print_list(arguments, ("LEVEL", "SUBJECT", "FINDING"), rows, **document)
 
 
 # -- this host ---------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ import msgspec
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import add_command, add_json_option, format_json, format_table
+from penncloud.cli._command import add_command, add_json_option, print_list
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import DEFAULT_RANGE, RANGES, Figures
@@ -40,12 +40,10 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         series = await cloud.feature(ClusterFeature).history.series(arguments.range)
-        if arguments.json:
-            print(format_json(**msgspec.structs.asdict(series)))
-        else:
-            measured = [each for each in series.points if each.requests is not None]
-            rows = [_row(f"{each.start:%Y-%m-%d %H:%MZ}", each) for each in measured]
-            print(format_table(_HEADER, [*rows, _row("total", series.total)]))
+        measured = [each for each in series.points if each.requests is not None]
+        rows = [_row(f"{each.start:%Y-%m-%d %H:%MZ}", each) for each in measured]
+        rows.append(_row("total", series.total))
+        print_list(arguments, _HEADER, rows, **msgspec.structs.asdict(series))
 
     return with_cloud(arguments, show)
 

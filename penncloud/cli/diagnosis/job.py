@@ -7,14 +7,7 @@ from typing import Any
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
-from penncloud.cli._command import (
-    actor,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
+from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.base.jobs.administration import JobInfo
 from penncloud.services.cloud import Cloud
 
@@ -41,11 +34,8 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         jobs = [job for job in await cloud.job_admin.all() if job.failures or not arguments.failing]
-        if arguments.json:
-            print(format_json(jobs=jobs))
-        else:
-            header = ("KIND", "KEY", "STATE", "NEXT RUN", "FAILURES", "LAST ERROR")
-            print(format_table(header, [_row(job) for job in jobs]))
+        header = ("KIND", "KEY", "STATE", "NEXT RUN", "FAILURES", "LAST ERROR")
+        print_list(arguments, header, [_row(job) for job in jobs], jobs=jobs)
 
     return with_cloud(arguments, show)
 

@@ -18,6 +18,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
     format_table,
+    print_list,
 )
 from penncloud.platform.disks.disk import Disk
 from penncloud.platform.disks.lockfile import DirectoryLock
@@ -166,10 +167,8 @@ def quarantine(disk: Disk, arguments: argparse.Namespace) -> int:
         time = datetime.fromtimestamp(header.at, UTC).isoformat(" ", "seconds")
         versions = f"{header.first}-{header.last}"
         rows.append((file.name, str(header.tablet), versions, time, file.size_bytes, header.why))
-    if arguments.json:
-        print(format_json(files=[_as_document(file) for file in files]))
-    else:
-        print(format_table(("FILE", "TABLET", "VERSIONS", "TIME", "BYTES", "REASON"), rows))
+    titles = ("FILE", "TABLET", "VERSIONS", "TIME", "BYTES", "REASON")
+    print_list(arguments, titles, rows, files=[_as_document(file) for file in files])
     return FAILED if any(file.header is None for file in files) else DONE
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._cluster import add_cluster_options, require_domains
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -21,7 +21,6 @@ from penncloud.cli._command import (
     read_input,
 )
 from penncloud.cli._servers import add_url_option, cloud_url
-from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
@@ -59,8 +58,7 @@ def add_import_command(actions: Any) -> None:
 
 
 def _import(arguments: argparse.Namespace) -> int:
-    if arguments.coordinators:
-        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+    require_domains(arguments)
     data = _read(arguments.file)
     groups = [name for each in arguments.group for name in each.split(",") if name.strip()]
     options = ImportOptions(

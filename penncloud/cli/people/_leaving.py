@@ -8,7 +8,6 @@ import sys
 import tempfile
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -20,8 +19,8 @@ from penncloud.cli._command import (
     actor,
     add_command,
     add_json_option,
-    format_json,
-    format_table,
+    format_time,
+    print_list,
 )
 from penncloud.cli._progress import Progress
 from penncloud.platform.disks.plain_files import sync_directory
@@ -230,19 +229,10 @@ def _release(arguments: argparse.Namespace) -> int:
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
-        if arguments.json:
-            print(format_json(deletions=[DeletionStatus.of(each) for each in deletions]))
-            return
         rows = [
-            (
-                each.name,
-                datetime.fromtimestamp(each.started, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-                each.heir or "-",
-                each.state,
-                each.problem,
-            )
-            for each in deletions
+            (x.name, format_time(x.started), x.heir or "-", x.state, x.problem) for x in deletions
         ]
-        print(format_table(("NAME", "STARTED", "HEIR", "STATE", "PROBLEM"), rows))
+        header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM")
+        print_list(arguments, header, rows, deletions=[DeletionStatus.of(x) for x in deletions])
 
     return with_cloud(arguments, run)

@@ -6,7 +6,12 @@ import argparse
 from typing import Any, Final
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_optional_names,
+    get_user_name,
+    get_user_names,
+)
 from penncloud.cli._command import (
     actor,
     add_command,
@@ -100,7 +105,7 @@ def _set(arguments: argparse.Namespace) -> int:
     changes: Any = {field: options[field] for field in plain if options[field] is not None}
     for field in _LISTS:
         if (words := options[field]) is not None:
-            changes[field] = get_user_names(arguments, words) if "".join(words).strip() else []
+            changes[field] = get_optional_names(arguments, words)
     if arguments.quota is not None:
         changes["quota"] = parse_quota(arguments.quota)
     if not changes:

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import argparse
-from datetime import datetime
 from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.cli._command import (
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    format_time,
+    print_list,
+)
 from penncloud.cli._servers import http_section
 from penncloud.platform.config import Http
 from penncloud.platform.errors import ConfigurationError
@@ -46,7 +52,7 @@ def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         links = await cloud.oidc_links.all()
         rows = [
-            (x.user, _time(x.last_login), _time(x.access_ends), x.issuer, x.subject, x.label)
+            (x.user, *map(format_time, (x.last_login, x.access_ends)), x.issuer, x.subject, x.label)
             for x in links
         ]
         header = ("USER", "LAST LOGIN", "ACCESS ENDS", "ISSUER", "SUBJECT", "LABEL")
@@ -70,7 +76,3 @@ def _link(arguments: argparse.Namespace) -> int:
 def _unlink(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
     return change_cloud(arguments, lambda cloud, by: cloud.oidc_links.unlink(by, name))
-
-
-def _time(value: datetime | None) -> str:
-    return "never" if value is None else f"{value:%Y-%m-%dT%H:%M:%SZ}"

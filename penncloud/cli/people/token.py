@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import argparse
 import re
-from datetime import datetime
 from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.cli._command import (
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    format_time,
+    print_list,
+)
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import FEATURE_SCOPES, Cloud
 
@@ -64,8 +70,8 @@ def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         tokens = await cloud.api_tokens.all(name)
         rows = [
-            (each.id, ",".join(each.scopes), _time(each.expires), _time(each.last_used), each.label)
-            for each in tokens
+            (x.id, ",".join(x.scopes), format_time(x.expires), format_time(x.last_used), x.label)
+            for x in tokens
         ]
         header = ("ID", "SCOPES", "EXPIRES", "LAST USED", "LABEL")
         print_list(arguments, header, rows, tokens=tokens)
@@ -76,7 +82,3 @@ def _list(arguments: argparse.Namespace) -> int:
 def _revoke(arguments: argparse.Namespace) -> int:
     name, id_ = get_user_name(arguments, arguments.name), arguments.id.strip().lower()
     return change_cloud(arguments, lambda cloud, by: cloud.api_tokens.revoke(name, id_, actor=by))
-
-
-def _time(value: datetime | None) -> str:
-    return "never" if value is None else f"{value:%Y-%m-%dT%H:%M:%SZ}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable
-from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
@@ -13,7 +12,14 @@ from msgspec.structs import asdict
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import actor, add_command, add_group, add_json_option, format_json
+from penncloud.cli._command import (
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_time,
+)
 from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.cli.people._joining import add_import_command
 from penncloud.cli.people._leaving import add_user_commands
@@ -190,7 +196,7 @@ def _list(arguments: argparse.Namespace) -> int:
 
 
 def format_account(account: Account) -> str:
-    created = datetime.fromtimestamp(account.created, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    created = format_time(account.created)
     return f"{account.name}\t{created}\t{'disabled' if account.disabled else 'enabled'}"
 
 

@@ -125,7 +125,7 @@ def can_change(directory: ServerDirectory | None) -> TypeGuard[CloudClient]:
 
 
 async def change(
-    cloud: Cloud, arguments: argparse.Namespace, changes: CloudConfiguration
+    cloud: Cloud, changes: CloudConfiguration, timeout_s: float
 ) -> ConfigurationReport | None:
     """Make the changes, if any, and return the report of the machines.
 
@@ -144,7 +144,7 @@ async def change(
                 "this host is configured by hand, or has not been started with this release: change keys"
                 " in the configuration files, or with `penncloud up --set`"
             )
-        wait = partial(_wait, cloud, coordinators, timeout_s=arguments.wait_timeout)
+        wait = partial(_wait, cloud, coordinators, timeout_s=timeout_s)
         await shared.change(coordinators, cloud.audit, actor(), changes, wait)
     return await read_report(coordinators)
 

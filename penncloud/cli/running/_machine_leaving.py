@@ -21,8 +21,8 @@ from penncloud.cli._cluster import (
     add_data_option,
     get_cluster,
     wait_for_view,
-    with_cloud_access,
     with_coordinators,
+    with_directory,
 )
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
@@ -128,7 +128,7 @@ def _leave(arguments: argparse.Namespace) -> int:
                 _stop(layout, disable=True)
             return DONE
 
-        with_cloud_access(arguments, leave)
+        with_directory(arguments, leave)
         if arguments.undo:
             return DONE
     cluster = read_cluster(layout)

@@ -7,8 +7,7 @@ from typing import Final
 
 from twisted.internet.task import deferLater
 
-from penncloud.cli._connector import connector_of
-from penncloud.cli._servers import smtp_section
+from penncloud.cli._servers import get_public_dns, smtp_section
 from penncloud.cli.data.mail import record_checker, records_as_text
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.services.cloud import Cloud
@@ -24,7 +23,7 @@ _OTHER_ORDER_S: Final = 300
 async def check_cloud(cloud: Cloud, arguments: argparse.Namespace) -> bool:
     """Return whether the cloud has its records and its certificate."""
     cluster, smtp = cloud.cluster, smtp_section(arguments)
-    dns = DnsClient(connector_of(arguments).public_resolver(cloud.environment, smtp.resolver))
+    dns = get_public_dns(arguments, cloud.environment)
     report = await read_dns_report(cloud.directory)
     # First, because it waits until the name servers have the provider's changes.
     has_certificate, certificate = await _order(cloud, dns, has_provider=report is not None)

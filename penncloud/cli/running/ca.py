@@ -8,15 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from penncloud.cli._cluster import with_directory
-from penncloud.cli._command import (
-    DONE,
-    add_command,
-    add_group,
-    add_json_option,
-    format_json,
-    format_table,
-)
-from penncloud.cli._connector import connector_of
+from penncloud.cli._command import DONE, add_command, add_group, add_json_option, print_list
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.rotation import rotate_everywhere
 from penncloud.platform.addresses import normal_host
@@ -88,6 +80,7 @@ def add_to(commands: Any) -> None:
     )
     rotate.add_argument("step", nargs="?", choices=STEPS, metavar="STEP", help=", ".join(STEPS))
     rotate.add_argument("--out", metavar="DIR", help="directory of the certificates to replace")
+    rotate.set_defaults(coordinators=None, config=None, timeout=15.0)
     add_json_option(add("show", "list certificates and their expiry", _show))
 
 
@@ -155,14 +148,7 @@ def _rotate_everywhere(arguments: argparse.Namespace) -> int:
         )
         return DONE
 
-    local = argparse.Namespace(
-        data=arguments.data,
-        coordinators=None,
-        config=None,
-        timeout=15.0,
-        connector=connector_of(arguments),
-    )
-    return with_directory(local, run)
+    return with_directory(arguments, run)
 
 
 def _show(arguments: argparse.Namespace) -> int:
@@ -183,10 +169,8 @@ def _show(arguments: argparse.Namespace) -> int:
         certificates.append(
             {"role": name.role, "id": name.id, "expires": expires, "hosts": issued.hosts}
         )
-    if arguments.json:
-        print(format_json(authorities=authorities, certificates=certificates))
-    else:
-        print(format_table(("ROLE", "ID", "DAYS LEFT", "HOSTS"), rows))
+    header = ("ROLE", "ID", "DAYS LEFT", "HOSTS")
+    print_list(arguments, header, rows, authorities=authorities, certificates=certificates)
     return DONE
 
 

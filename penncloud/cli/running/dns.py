@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from penncloud.cli._cluster import add_cluster_options, with_cloud_access
+from penncloud.cli._cluster import add_cluster_options, with_directory
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -212,7 +212,7 @@ def _run_status(arguments: argparse.Namespace) -> int:
             print(_machines_text(report), report_text(report), sep="\n\n")
         return FAILED if report is not None and report.has_failed else DONE
 
-    return with_cloud_access(arguments, show)
+    return with_directory(arguments, show)
 
 
 def _run_replace(arguments: argparse.Namespace) -> int:
@@ -259,7 +259,7 @@ def _with_admin(
         async with open_dns_admin(environment, layout, cloud) as dns:
             return await command(dns)
 
-    return with_cloud_access(arguments, run)
+    return with_directory(arguments, run)
 
 
 def _show(report: DnsReport) -> int:

@@ -8,26 +8,25 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_agents,
     get_cluster,
+    get_control,
     wait_for_view,
-    with_cloud_access,
     with_coordinators,
     with_directory,
 )
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
-from penncloud.cli._connector import connector_of
 from penncloud.cli.running import _machine_leaving
 from penncloud.cli.running._node_invite import add_invite_commands
 from penncloud.cli.running._server_actions import audited, may_stop
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.deploy.cloud_access import CloudClient
-from penncloud.deploy.machines.machine_removal import parse_machine_name
+from penncloud.deploy.machines.machine_removal import parse_machine_name, unless_gone
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -116,7 +115,7 @@ def add_to(commands: Any) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     if arguments.action in ("start", "stop", "restart"):
-        return with_directory(arguments, lambda *context: _control(arguments, *context))
+        return with_directory(arguments, partial(_control, arguments))
     if arguments.action == "remove" and arguments.stolen:
         # The other `node` commands do not need the services.
         from penncloud.cli.running import _stolen
@@ -125,19 +124,16 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.action == "remove" and (arguments.replace or arguments.again):
         raise ConfigurationError("--replace and --again need --stolen")
     if arguments.action == "remove" and get_cluster(arguments).store.url:
-        return with_cloud_access(
-            arguments, lambda cloud, _: _remove_from_database(arguments, cloud)
-        )
+        return with_directory(arguments, lambda cloud, _: _remove_from_database(arguments, cloud))
+    return with_coordinators(arguments, partial(execute, arguments))
 
-    async def act(coordinators: CoordinatorClient, environment: Environment) -> int:
-        cluster = get_cluster(arguments)
-        control = connector_of(arguments).connect_agents(
-            environment, cluster, coordinators, get_agents(arguments)
-        )
-        await execute(arguments, coordinators, control, environment, cluster)
-        return DONE
 
-    return with_coordinators(arguments, act)
+async def execute(
+    arguments: argparse.Namespace, coordinators: CoordinatorClient, environment: Environment
+) -> int:
+    actions = {"add": _add, "drain": _drain, "remove": _remove}
+    await actions[arguments.action](arguments, coordinators, environment)
+    return DONE
 
 
 async def _control(
@@ -148,44 +144,23 @@ async def _control(
         environment, directory, arguments.id, is_confirmed=arguments.yes
     ):
         return FAILED
-    control = connector_of(arguments).connect_agents(
-        environment, get_cluster(arguments), directory, get_agents(arguments)
-    )
+    control = get_control(arguments, environment, directory)
     actions = {"start": control.start, "stop": control.stop, "restart": control.restart}
     async with audited(arguments, environment, arguments.action):
         await actions[arguments.action](arguments.id)
     return DONE
 
 
-async def execute(
-    arguments: argparse.Namespace,
-    coordinators: CoordinatorClient,
-    control: AgentControl,
-    environment: Environment,
-    cluster: Cluster,
-) -> None:
-    actions: dict[str, Callable[[], Awaitable[None]]] = {
-        "add": lambda: _add(arguments, coordinators, control, environment, cluster),
-        "drain": lambda: _drain(arguments, coordinators, environment),
-        "remove": lambda: _remove(arguments, coordinators, control, environment),
-    }
-    await actions[arguments.action]()
-
-
 # -- add ---------------------------------------------------------------------------------------------
 
 
 async def _add(
-    arguments: argparse.Namespace,
-    coordinators: ServerDirectory,
-    control: AgentControl,
-    environment: Environment,
-    cluster: Cluster,
+    arguments: argparse.Namespace, coordinators: CoordinatorClient, environment: Environment
 ) -> None:
     if not get_agents(arguments):
-        print(_manual_instructions(cluster))
+        print(_manual_instructions(get_cluster(arguments)))
         return
-    server = await control.add("storage")
+    server = await get_control(arguments, environment, coordinators).add("storage")
     print(f"Started {server.id} (pid {server.pid})", flush=True)
 
     def registration(view: ClusterView) -> str:
@@ -254,10 +229,7 @@ async def _drain(
 
 
 async def _remove(
-    arguments: argparse.Namespace,
-    coordinators: CoordinatorClient,
-    control: AgentControl,
-    environment: Environment,
+    arguments: argparse.Namespace, coordinators: CoordinatorClient, environment: Environment
 ) -> None:
     node_id: str = arguments.id
     view = await coordinators.view()
@@ -280,7 +252,7 @@ async def _remove(
             f"{node_id} has {count} tablets; first run `penncloud node drain {node_id}`",
         )
     if node.agent:
-        await _stop_permanently(control, node_id)
+        await _stop_permanently(get_control(arguments, environment, coordinators), node_id)
     elif node.state != "dead":
         raise PennCloudError(f"{node_id} has no agent: stop it first")
 
@@ -289,12 +261,7 @@ async def _remove(
         return "" if node is None or node.state == "dead" else f"{node_id} is {node.state}"
 
     await wait_for_view(environment, coordinators, stopping, arguments.timeout)
-    try:
-        await coordinators.remove_server(node_id, arguments.accept_data_loss)
-    except CallFailed as error:
-        # A retry gets this error if the first attempt succeeded.
-        if error.code != "NO_SUCH_NODE":
-            raise
+    await unless_gone(coordinators.remove_server(node_id, arguments.accept_data_loss))
     print(f"Removed {node_id}")
 
 

@@ -67,7 +67,7 @@ def _run(arguments: argparse.Namespace) -> int:
     keys = _configuration.read_changes(arguments)
 
     async def run(cloud: Cloud) -> int:
-        report = await _configuration.change(cloud, arguments, keys)
+        report = await _configuration.change(cloud, keys, arguments.wait_timeout)
         settings = await cloud.settings.change(actor(), **changes)
         if arguments.json:
             shared = {} if report is None else {"configuration": report}

@@ -21,7 +21,6 @@ from typing import Any, Final
 
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, actor, add_command
-from penncloud.cli._connector import connector_of
 from penncloud.cli.running import _setup_dns
 from penncloud.cli.running._network import show_network
 from penncloud.cli.running._questions import ask
@@ -100,6 +99,7 @@ def add_to(commands: Any) -> None:
         " terminal. Run it again to continue, or to see what is still missing: then the exit code is 1.",
         example="penncloud setup example.org",
     )
+    parser.set_defaults(coordinators=None, config=None, tls_dir=None, timeout=60.0)
     add = parser.add_argument
     add("domain", help="domain of mail addresses")
     add("--hostname", metavar="NAME", help="name of this machine in DNS (default: cloud.DOMAIN)")
@@ -230,17 +230,9 @@ def _finish(
 ) -> int:
     """Do the steps that need the running cloud. Return the exit code."""
     layout = Layout.at(arguments.data)
-    options = argparse.Namespace(
-        data=arguments.data,
-        coordinators=None,
-        config=None,
-        tls_dir=None,
-        timeout=60.0,
-        connector=connector_of(arguments),
-    )
 
     async def finish(table: Table, environment: Environment) -> int:
-        async with open_cloud(environment, layout, options.timeout) as directory:
+        async with open_cloud(environment, layout, arguments.timeout) as directory:
             cloud = Cloud(table, environment, read_cluster(layout), directory=directory)
             if name:
                 await _create_administrator(cloud.accounts, name, password)
@@ -250,12 +242,12 @@ def _finish(
             ):
                 return FAILED
             await show_network(environment, layout)
-            is_complete = await check_cloud(cloud, options)
+            is_complete = await check_cloud(cloud, arguments)
             if arguments.invite:
                 await _invite(MachineInvitations(environment, directory), layout, arguments.invite)
         return DONE if is_complete else FAILED
 
-    return with_table(options, finish)
+    return with_table(arguments, finish)
 
 
 def _check_invite(arguments: argparse.Namespace, present: Topology | None) -> None:

@@ -9,9 +9,9 @@ import shutil
 import signal
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
-from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
+from twisted.internet.defer import CancelledError, Deferred
 
 from penncloud.cli._cluster import get_cluster, with_directory
 from penncloud.cli._command import DONE, actor, add_command
@@ -34,7 +34,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.services.common import Common
 from penncloud.services.health.releases import read_releases
-from penncloud.store.client.directory import ServerDirectory
+from penncloud.store.client.connect import started
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.table import Unavailable
 
@@ -86,16 +86,14 @@ def run(arguments: argparse.Namespace) -> int:
         raise ConfigurationError("--timeout: expected a number of seconds above 0")
     source = parse_source(arguments.source)
 
-    async def connect(directory: ServerDirectory, environment: Environment) -> int:
+    async def connect(directory: CloudAccess, environment: Environment) -> int:
         cluster = get_cluster(arguments)
-        table = connector_of(arguments).connect_table(environment, cluster)
-        table.start()
-        common = Common(table, environment, cluster)
-        try:
-            await _upgrade(arguments, source, _observer(arguments, common, directory))
-        finally:
-            await common.stop()
-            await maybeDeferred(table.stop)
+        async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
+            common = Common(table, environment, cluster)
+            try:
+                await _upgrade(arguments, source, _observer(arguments, common, directory))
+            finally:
+                await common.stop()
         return DONE
 
     try:
@@ -115,16 +113,14 @@ def _choose_place(arguments: argparse.Namespace) -> None:
         raise ConfigurationError(f"no cloud in {arguments.data}; use --data or --config")
 
 
-def _observer(
-    arguments: argparse.Namespace, common: Common, directory: ServerDirectory
-) -> Observer:
+def _observer(arguments: argparse.Namespace, common: Common, directory: CloudAccess) -> Observer:
     if arguments.config:
         layout, document = None, read_file(arguments.config)
         ids = [document[role].get("id", "") for role in configured_roles(document)]
     else:
         layout = Layout.at(arguments.data)
         ids = [each.stem for each in layout.etc.glob("*.toml")]
-    return Observer(common, cast(CloudAccess, directory), ids, layout, _report)
+    return Observer(common, directory, ids, layout, _report)
 
 
 async def _upgrade(arguments: argparse.Namespace, source: Source, observer: Observer) -> None:

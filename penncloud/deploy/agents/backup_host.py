@@ -10,12 +10,12 @@ from os.path import expanduser, realpath
 from pathlib import Path
 from typing import Final
 
-from attrs import evolve, frozen
+from attrs import frozen
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
-from penncloud.deploy.cloud_access import read_records_key
+from penncloud.deploy.cloud_access import as_administrator, read_records_key
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.deploy.data_directory.topology import ROLES
@@ -23,7 +23,6 @@ from penncloud.platform.config import Cluster, read_file
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.platform.tls.authority import is_grown
 from penncloud.services.backups.plan.agent_calls import AGENT_DATA_VERSION
 from penncloud.services.backups.plan.confirmations import Confirmations
@@ -194,10 +193,7 @@ class PlanProtection:
     log = Logger()
 
     def __init__(self, environment: Environment, host: BackupHost) -> None:
-        tls_dir = host.cluster.tls_dir
-        self._environment = evolve(
-            environment, credentials=Credentials.at(tls_dir, ADMIN) if tls_dir else None
-        )
+        self._environment = as_administrator(environment, host.cluster)
         self._host = host
         self._running: Deferred[None] | None = None
 

@@ -401,7 +401,7 @@ def chosen_url(layout: Layout, settings: Sequence[Setting] = ()) -> str:
             return typed_url(url, f"{layout.first_configuration('http')}: lb_url")
         except ConfigurationError as error:
             warn(f"{error}; the value is ignored")
-            return url_choice.latest_choice(layout)
+            return url_choice.read(layout).chosen
     return ""
 
 

@@ -32,10 +32,6 @@ def is_chosen(layout: Layout, url: str) -> bool:
     return url == notes.chosen or (bool(notes.automatic) and url not in notes.automatic)
 
 
-def latest_choice(layout: Layout) -> str:
-    return read(layout).chosen
-
-
 def note_choice(layout: Layout, url: str) -> None:
     """Call this before the files get a chosen value, or with "" when they lose it."""
     write(layout, Notes(read(layout).automatic, url))

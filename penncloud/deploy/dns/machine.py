@@ -11,13 +11,12 @@ from itertools import chain
 from typing import Final
 from urllib.parse import urlsplit
 
-from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.abstract import isIPAddress
 from twisted.names.common import ResolverBase
 
 from penncloud.deploy import serving
-from penncloud.deploy.cloud_access import CloudAccess
+from penncloud.deploy.cloud_access import CloudAccess, as_administrator
 from penncloud.deploy.data_directory.configuration import (
     chosen_url,
     current_value,
@@ -43,7 +42,6 @@ from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.cluster.dns_report import Provider
 from penncloud.services.cluster.floating_address import Floating, read_floating
@@ -232,9 +230,7 @@ async def open_machine(
 ) -> AsyncIterator[Machine]:
     """Raises ConfigurationError."""
     cluster = read_cluster(layout)
-    credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
-    table = connect_table(evolve(environment, credentials=credentials), cluster)
-    async with started(table):
+    async with started(connect_table(as_administrator(environment, cluster), cluster)) as table:
         yield Machine(environment, layout, cloud, table)
 
 

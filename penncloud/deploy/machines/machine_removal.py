@@ -72,14 +72,15 @@ async def forget_servers(
     """
     for node in sorted(nodes, key=lambda node: (node.role == "agent", node.role != "coordinator")):
         if not isinstance(coordinators, CoordinatorClient):
-            await _unless_gone(coordinators.remove_server(node.id))
+            await unless_gone(coordinators.remove_server(node.id))
         elif node.role == "coordinator":
-            await _unless_gone(coordinators.remove_coordinator(node.id))
+            await unless_gone(coordinators.remove_coordinator(node.id))
         else:
-            await _unless_gone(coordinators.remove_server(node.id, with_tablets))
+            await unless_gone(coordinators.remove_server(node.id, with_tablets))
 
 
-async def _unless_gone(removal: Awaitable[None]) -> None:
+async def unless_gone(removal: Awaitable[None]) -> None:
+    """Wait for the removal of a server, which an earlier attempt may have removed."""
     try:
         await removal
     except CallFailed as error:

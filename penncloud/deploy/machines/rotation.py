@@ -23,6 +23,7 @@ from penncloud.platform.tls.authority import CertificateAuthority, Step
 from penncloud.platform.tls.removed_machines import machine_number
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, RpcError
+from penncloud.store.client.connect import started
 from penncloud.store.client.database_records import KEY_BYTES, RecordsKey
 from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.client.table_directory import REPORT_INTERVAL_S, TableDirectory
@@ -119,13 +120,10 @@ async def rotate_records_key(environment: Environment, tls: Path, cloud: TableDi
 async def _call(
     environment: Environment, node: NodeInfo, call: msgspec.Struct, answer: type
 ) -> None:
-    client = RpcClient(environment, node.host, node.port, roles=(node.role,))
-    client.start()
     try:
-        await client.call(call, answer, CALL_TIMEOUT_S)
+        async with started(RpcClient(environment, node.host, node.port, roles=(node.role,))) as rpc:
+            await rpc.call(call, answer, CALL_TIMEOUT_S)
     except CallFailed as error:
         raise PennCloudError(f"{node.id}: {error.text}") from error
     except RpcError as error:
         raise PennCloudError(f"{node.id}: {error}. {_ADVICE}") from error
-    finally:
-        await client.stop()

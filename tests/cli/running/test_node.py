@@ -88,15 +88,13 @@ class NodeCommandTests(SynchronousTestCase):
         nodes.append(NodeInfo("http", "http-1", "127.0.0.1", 8081, 9, "live"))
         self.directory.current = ClusterView(nodes, [], list(tablets))
 
-    def _start(self, *arguments: str) -> Deferred[None]:
+    def _start(self, *arguments: str) -> Deferred[int]:
         parsed = self.connector.parse("node", *arguments)
         directory: Any = self.directory
-        control: Any = self.control
-        cluster = Cluster(coordinators=["10.0.0.1:8600", "10.0.0.2:8600"])
+        self.connector.control = self.control
+        self.connector.cluster = Cluster(coordinators=["10.0.0.1:8600", "10.0.0.2:8600"])
         with contextlib.redirect_stdout(self.out):
-            return Deferred.fromCoroutine(
-                node.execute(parsed, directory, control, self.environment, cluster)
-            )
+            return Deferred.fromCoroutine(node.execute(parsed, directory, self.environment))
 
     def _advance(self, seconds: float = 0.5) -> None:
         with contextlib.redirect_stdout(self.out):

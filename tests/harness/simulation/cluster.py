@@ -377,7 +377,7 @@ def web_frontend(environment: Environment, cluster: config.Cluster, role: config
     """Create a web frontend like `taps.http`."""
     table = ClusterTable(environment, cluster)
     directory = CoordinatorClient(environment, cluster)
-    control = AgentControl(environment, cluster, directory, [role.agent])
+    control = AgentControl(environment, directory, [role.agent])
     backend = Backend(table, table, directory, control, connections=(table, directory))
     hasher = _RepeatableHasher(environment)
     server = SiteServer(environment, cluster, role, backend, CollectorRegistry(), hasher=hasher)
