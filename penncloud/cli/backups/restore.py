@@ -23,7 +23,6 @@ from penncloud.cli._cluster import (
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
-from penncloud.cli.backups._restore_domain import choose_domains
 from penncloud.cli.backups._restore_owner import (
     add_owner_options,
     check_owner_options,
@@ -126,7 +125,9 @@ def run_restore(arguments: argparse.Namespace) -> int:
             )
         if not (manifest.configuration or arguments.domain):
             ask = optional_input if sys.stdin.isatty() and sys.stdout.isatty() else None
-            arguments.domain, *others = choose_domains(repository, manifest, progress.print, ask)
+            arguments.domain, *others = _restore_new.choose_domains(
+                repository, manifest, progress.print, ask
+            )
             if others and _OTHER_DOMAINS not in given:
                 arguments.set = [*(arguments.set or ()), f"{_OTHER_DOMAINS}={json.dumps(others)}"]
         setup = SavedSetup.parse(manifest.configuration).for_new_cloud(given)

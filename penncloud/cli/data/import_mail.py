@@ -13,8 +13,7 @@ from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.cli._progress import ImportProgress, printable
-from penncloud.cli.data._import_calendar import add_calendar_command
-from penncloud.cli.data._import_contacts import add_contacts_command
+from penncloud.cli.data._import_collections import add_calendar_command, add_contacts_command
 from penncloud.cli.data._import_slack import add_slack_command
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError

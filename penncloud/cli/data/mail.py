@@ -9,7 +9,14 @@ from typing import Any, Final
 from attrs import astuple, frozen
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_name
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_cluster,
+    get_public_dns,
+    get_user_name,
+    http_section,
+    smtp_section,
+)
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -21,7 +28,6 @@ from penncloud.cli._command import (
     format_table,
     format_time,
 )
-from penncloud.cli._servers import get_public_dns, http_section, smtp_section
 from penncloud.cli.data import _mail_rules
 from penncloud.platform.config import parse_address
 from penncloud.services.base.concurrency import TaskPool

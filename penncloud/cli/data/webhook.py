@@ -6,7 +6,7 @@ import argparse
 from typing import Any
 
 from penncloud.cli._cloud import change_cloud, with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._cluster import add_cluster_options, add_url_option, cloud_url, get_user_name
 from penncloud.cli._command import (
     actor,
     add_command,
@@ -15,7 +15,6 @@ from penncloud.cli._command import (
     format_time,
     print_list,
 )
-from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.webhooks import webhook_url
 from penncloud.services.cloud import Cloud

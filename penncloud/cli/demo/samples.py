@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import random
 import struct
 import zlib
 from io import BytesIO
@@ -12,8 +14,6 @@ from attrs import evolve
 
 from penncloud.cli.demo.calendars import add_invitations, add_shared_calendars
 from penncloud.cli.demo.chat import add_chat
-from penncloud.cli.demo.contacts import add_contacts
-from penncloud.cli.demo.history import add_history
 from penncloud.cli.demo.team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
@@ -22,6 +22,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster import activity
+from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.cluster.history import Slot
+from penncloud.services.collections.collections import DEFAULT
+from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.media_types import media_type
@@ -35,6 +40,31 @@ from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.settings.rules import FilterCondition, MailFilter
 from penncloud.services.previews.portraits import make_photo
 from penncloud.services.previews.renderer import Renderer
+
+_DAY_S: Final = 86_400
+# In a busy hour. The numbers are times in milliseconds, see `activity`.
+_ACTIVITY: Final = {
+    "5": 300,
+    "10": 500,
+    "20": 250,
+    "50": 90,
+    "100": 30,
+    "500": 5,
+    activity.RECEIVED: 9,
+    activity.SENT: 4,
+    activity.UNDELIVERED: 0.1,
+    activity.ERRORS: 0.05,
+}
+
+# First name, last name, organization, job title, group, birthday
+_CONTACTS: Final = (
+    ("Amara", "Okafor", "Riverside University", "Professor", "Partners", "1974-03-22"),
+    ("Bjørn", "Lindqvist", "Northern Optics", "Sales", "Suppliers", ""),
+    ("Camille", "Durand", "Science Fund", "Programme officer", "Partners", "--12-29"),
+    ("Hiro", "Tanaka", "Precision Instruments", "Service engineer", "Suppliers", ""),
+    ("María", "Fernández", "Riverside University", "Librarian", "Partners", "1988-02-29"),
+    ("Samir", "Haddad", "", "", "Friends", "1990-07-14"),
+)
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
 # Full name, time zone, and the number of the picture that is the photo. Ada sees the times of the browser.
@@ -241,3 +271,41 @@ async def _add_mail_rules(cloud: Cloud) -> None:
     await cloud.mail.rules.set_forwarding(
         linus, cloud.mail.mailbox(linus), [margaret], keep_copy=True, requester=SYSTEM
     )
+
+
+async def add_history(cloud: Cloud) -> None:
+    """Invent a month of activity for the graphs.
+
+    Sizes are left out, because invented ones would jump to the real ones at the first reading.
+    """
+
+    def slot_of(start: int, seconds: int) -> Slot:
+        chance, middle = random.Random(start), start + seconds // 2
+        is_weekend = middle // _DAY_S % 7 in (2, 3)  # 1970 began on a Thursday.
+        daytime = 0.55 - 0.45 * math.cos(2 * math.pi * middle / _DAY_S)
+        hours = seconds / 3600 * daytime * (0.3 if is_weekend else 1)
+        counts = {
+            key: int(count * hours * chance.uniform(0.6, 1.4) + chance.random())
+            for key, count in _ACTIVITY.items()
+        }
+        return Slot(start, counts)
+
+    await cloud.feature(ClusterFeature).history.fill(slot_of)
+
+
+async def add_contacts(cloud: Cloud, user: str) -> None:
+    for number, (first, last, organization, title, group, birthday) in enumerate(_CONTACTS):
+        local = first.lower().translate(str.maketrans("øí", "oi"))
+        office = PostalAddress("work", street=f"{10 + number} River Road", city="Philadelphia")
+        fields = Fields(
+            first_name=first,
+            last_name=last,
+            organization=organization,
+            job_title=title,
+            emails=(Labelled(f"{local}@example.org", "work" if organization else "home"),),
+            phones=(Labelled(f"+1 215 555 01{number}0", "mobile"),),
+            addresses=(office,) if organization else (),
+            birthday=birthday,
+            groups=(group,),
+        )
+        await cloud.contacts.add(user, DEFAULT, fields)

@@ -15,10 +15,9 @@ from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLo
 from twisted.internet.protocol import Protocol
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options, get_cluster
+from penncloud.cli._cluster import add_cluster_options, get_cluster, http_section, smtp_section
 from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_option, print_list
-from penncloud.cli._servers import http_section, smtp_section
-from penncloud.cli._thefts import public_dns, thefts_of
+from penncloud.cli.running._stolen import public_dns, thefts_of
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import SECTIONS, Cluster, read_file, section
 from penncloud.platform.disks.disk_encryption import DiskEncryption

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import add_cluster_options, require_domains
+from penncloud.cli._cluster import add_cluster_options, add_url_option, cloud_url, require_domains
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -20,7 +20,6 @@ from penncloud.cli._command import (
     format_table,
     read_input,
 )
-from penncloud.cli._servers import add_url_option, cloud_url
 from penncloud.services.cloud import Cloud
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport

@@ -1,4 +1,7 @@
-"""The last output of `penncloud join`: the progress of the copying, and the DNS records."""
+"""The last output of `penncloud join`: the progress of the copying, the DNS records and the network.
+
+`penncloud setup` shows the network, too.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,10 @@ from twisted.internet.task import deferLater
 from penncloud.cli._command import print_line
 from penncloud.deploy.data_directory.configuration import current_value, read_cluster
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.network_check import check_network
 from penncloud.platform.addresses import is_loopback, is_public, parse_ip
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.cluster.floating_address import read_floating
@@ -123,3 +129,20 @@ def _address_record(host: str) -> str:
     if not parse_ip(host):
         return f"A (the address of {host})"
     return f"{'AAAA' if ':' in host else 'A'} {host}"
+
+
+async def show_network(
+    environment: Environment, layout: Layout, *, with_pointers: bool = False
+) -> None:
+    """Print the findings. Neither they nor a failure of the check change the exit code."""
+    try:
+        findings = await check_network(environment, layout, with_pointers=with_pointers)
+    except PennCloudError as error:
+        print_line(f"The network of this machine cannot be checked: {error}")
+        return
+    if findings:
+        print_line("\nNetwork of this machine:")
+    for each in findings:
+        print_line(f"{each.level:8} {each.text}")
+        if each.advice:
+            print_line(f"{'':8} -> {each.advice}")

@@ -7,7 +7,7 @@ from typing import Final
 
 from twisted.internet.task import deferLater
 
-from penncloud.cli._servers import get_public_dns, smtp_section
+from penncloud.cli._cluster import get_public_dns, smtp_section
 from penncloud.cli.data.mail import record_checker, records_as_text
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.services.cloud import Cloud

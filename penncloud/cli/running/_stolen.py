@@ -1,4 +1,7 @@
-"""`penncloud node remove MACHINE --stolen`: remove a machine, and replace the secrets on its disk."""
+"""`penncloud node remove MACHINE --stolen`: remove a machine, and replace the secrets on its disk.
+
+`penncloud doctor` looks for the same secrets.
+"""
 
 from __future__ import annotations
 
@@ -7,17 +10,20 @@ import sys
 from typing import cast
 
 from penncloud.cli._cloud import with_cloud
-from penncloud.cli._cluster import wait_for_view
+from penncloud.cli._cluster import get_public_dns, wait_for_view
 from penncloud.cli._command import DONE, FAILED, actor, print_line
-from penncloud.cli._thefts import public_dns, thefts_of
 from penncloud.cli.running._machine_leaving import remove_machine
 from penncloud.deploy.cloud_access import CloudClient
 from penncloud.deploy.machines.machine_removal import nodes_of, parse_machine_name
+from penncloud.deploy.machines.machine_secrets import MachineSecrets
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.http.outside_http import Outside
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
 from penncloud.services.base.secrets import Secret
 from penncloud.services.cloud import Cloud
+from penncloud.services.health.thefts import Thefts
 from penncloud.store.client.directory import ClusterView
 from penncloud.store.coordinator.invitations import read_invitations
 
@@ -112,3 +118,14 @@ async def _remove(arguments: argparse.Namespace, cloud: Cloud) -> str:
 
     await wait_for_view(cloud.environment, directory, settling, arguments.timeout)
     return machine
+
+
+def public_dns(arguments: argparse.Namespace, environment: Environment) -> Outside:
+    """Return the `Outside` of a cloud that sees its records in DNS as other mail servers do."""
+    return Outside(environment.reactor, get_public_dns(arguments, environment))
+
+
+def thefts_of(arguments: argparse.Namespace, cloud: Cloud) -> Thefts:
+    directory = cast(CloudClient, cloud.directory)
+    secrets = MachineSecrets(cloud.environment, cloud.cluster, directory, arguments.config)
+    return Thefts(cloud, secrets.all())

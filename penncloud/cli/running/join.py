@@ -17,8 +17,7 @@ from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import install
-from penncloud.cli.running._growth import show_growth
-from penncloud.cli.running._network import show_network
+from penncloud.cli.running._growth import show_growth, show_network
 from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,

@@ -22,7 +22,7 @@ from typing import Any, Final
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli.running import _setup_dns
-from penncloud.cli.running._network import show_network
+from penncloud.cli.running._growth import show_network
 from penncloud.cli.running._questions import ask
 from penncloud.cli.running._setup_checks import check_cloud
 from penncloud.cli.running.install import has_systemd

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli.backups._restore_domain import choose_domains
+from penncloud.cli.backups._restore_new import choose_domains
 from penncloud.cli.backups.restore import SERVING_WAIT_S, wait_until_serving
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.store.client.directory import NodeInfo

@@ -7,7 +7,7 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
-from penncloud.cli.demo.contacts import add_contacts
+from penncloud.cli.demo.samples import add_contacts
 from penncloud.services.contacts.finding import all_groups
 from tests.harness.memory_connector import MemoryConnector
 from tests.services.contacts.test_contact_files import card

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli.demo.history import add_history
+from penncloud.cli.demo.samples import add_history
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import Slot
 from penncloud.web.admin import _plots

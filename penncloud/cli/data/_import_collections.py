@@ -1,0 +1,112 @@
+"""`penncloud import calendar` and `contacts`: add the items in a file to a calendar or an address book."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Any
+
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import DONE, FAILED, add_command
+from penncloud.cli._progress import Progress, printable
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.calendar_files import MAX_FILE_BYTES
+from penncloud.services.cloud import Cloud
+from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, import_contacts
+from penncloud.services.identity.accounts import get_account
+
+
+def add_calendar_command(sources: Any) -> None:
+    parser = add_command(
+        sources,
+        "calendar",
+        "import an iCalendar file, or the zip file of Google Calendar",
+        _import_calendar,
+        details="Running it again adds nothing twice. Nobody gets an invitation.",
+        example="penncloud import calendar ada calendar.ics",
+    )
+    parser.add_argument("user", metavar="USER", help="name or address of the account or group")
+    parser.add_argument("file", metavar="FILE", type=Path, help="the file with the events")
+    parser.add_argument(
+        "--calendar",
+        metavar="TITLE",
+        help="calendar, which is created if needed (default: those named in the file, or the first)",
+    )
+    add_cluster_options(parser)
+
+
+def _import_calendar(arguments: argparse.Namespace) -> int:
+    owner = get_user_name(arguments, arguments.user)
+    data = _read(arguments.file, MAX_FILE_BYTES)
+
+    async def run(cloud: Cloud) -> int:
+        admin, title = cloud.feature(CalendarsFeature).admin, arguments.calendar or ""
+        with Progress() as progress:
+            report = await admin.import_file(
+                owner, data, title, lambda count: progress.show(f"{count:,} events")
+            )
+        for problem in report.problems:
+            print(printable(problem))
+        for note in report.notes:
+            print(printable(note))
+        into = f" into {', '.join(report.calendars)}" if report.calendars else ""
+        present = f", there already: {report.present:,}" if report.present else ""
+        failed = f", failed: {report.failed:,}" if report.failed else ""
+        print(printable(f"Imported events{into}: {report.added:,}{present}{failed}"))
+        return FAILED if report.failed else DONE
+
+    return with_cloud(arguments, run)
+
+
+def add_contacts_command(sources: Any) -> None:
+    parser = add_command(
+        sources,
+        "contacts",
+        "import a vCard or CSV file into an address book",
+        _import_contacts,
+        details="It reads vCard 2.1, 3.0 and 4.0, and the CSV files of Google, Outlook and Thunderbird."
+        " Running it again adds nothing twice.",
+        example="penncloud import contacts ada contacts.vcf",
+    )
+    parser.add_argument("user", metavar="USER", help="name or address of the account")
+    parser.add_argument("file", metavar="FILE", type=Path, help="the file with the contacts")
+    parser.add_argument(
+        "--book",
+        metavar="TITLE",
+        help="address book, which is created if needed (default: the first)",
+    )
+    add_cluster_options(parser)
+
+
+def _import_contacts(arguments: argparse.Namespace) -> int:
+    user, title = get_user_name(arguments, arguments.user), " ".join((arguments.book or "").split())
+    data = _read(arguments.file, MAX_IMPORT_BYTES)
+
+    async def run(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        books = await cloud.address_books.own(user)
+        book = next((x for x in books if not title or x.title.casefold() == title.casefold()), None)
+        book = book or await cloud.address_books.create(user, title=title)
+        with Progress() as progress:
+            report = await import_contacts(
+                book, data, lambda count: progress.show(f"{count:,} contacts")
+            )
+        for problem in report.problems:
+            print(printable(problem))
+        known = f", there already: {report.known:,}" if report.known else ""
+        failed = f", failed: {report.failed:,}" if report.failed else ""
+        print(f"Imported contacts: {report.added:,}{known}{failed}")
+        return FAILED if report.failed else DONE
+
+    return with_cloud(arguments, run)
+
+
+def _read(path: Path, max_bytes: int) -> bytes:
+    """Read one byte too many, which tells that the file is too large. Raises ConfigurationError."""
+    try:
+        with path.open("rb") as file:
+            return file.read(max_bytes + 1)
+    except OSError as error:
+        raise ConfigurationError(f"{path}: {error.strerror}") from error
