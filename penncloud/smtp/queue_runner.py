@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections import Counter as Tally
 from collections.abc import Awaitable, Callable, Coroutine
+from random import Random
 from typing import Any, Final
 
 import msgspec
@@ -38,7 +39,6 @@ from penncloud.services.mail.queue.items import (
     Queue,
     Recipient,
 )
-from penncloud.services.mail.queue.retries import is_given_up, longest_pause_s, retry_pause_s
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
 from penncloud.smtp.client import Reply, Transaction
@@ -354,3 +354,16 @@ class _LeaseRenewal:
     def _failed(self, failure: Failure) -> None:
         if not failure.check(LeaseLost):
             self.log.failure("cannot renew a lease", failure)
+
+
+def retry_pause_s(config: Smtp, attempts: int, random: Random) -> float:
+    pauses_s = config.retry_seconds or Smtp().retry_seconds
+    return pauses_s[min(attempts, len(pauses_s) - 1)] * random.uniform(0.9, 1.1)
+
+
+def longest_pause_s(config: Smtp) -> float:
+    return max(config.retry_seconds or Smtp().retry_seconds) * 1.1
+
+
+def is_given_up(config: Smtp, age_s: float) -> bool:
+    return age_s > config.expire_hours * 3600

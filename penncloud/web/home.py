@@ -12,8 +12,8 @@ from penncloud.services.base.records import RowCache
 from penncloud.services.files.home.searches import recent_files
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import Overview
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.calendars import EventLists
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext

@@ -15,8 +15,8 @@ from penncloud.services.base.rights import Edit
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.mail.mailbox.cells import OVERVIEW, counters_of
+from penncloud.services.mail.mailbox.listings import find_unseen_deleted
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
-from penncloud.services.mail.mailbox.unread_counts import find_unseen_deleted
 from penncloud.services.mail.search.legacy import delete_old_index
 from penncloud.services.mail.settings.filters import Filter
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings

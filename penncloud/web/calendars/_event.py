@@ -50,9 +50,8 @@ from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done,
 from penncloud.web.calendars._successors import successor_in_place, successors_of_update
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of, read_choice
 from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.context import LinkPreview, Pages, WebContext
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.link_previews import LinkPreview
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 

@@ -15,9 +15,8 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.channels.notifications import excerpt
 from penncloud.web.chat._pages import ChatPages
 from penncloud.web.core.application import Application, json_response
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import LinkPreview, WebContext
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.link_previews import LinkPreview
 from penncloud.web.core.request import WebRequest
 
 # As in js/chat/link-previews.js

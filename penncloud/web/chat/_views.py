@@ -17,8 +17,8 @@ from penncloud.web.chat._timeline import checked_id
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.later import read_later
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import read_later
 
 _SHOWN_REPLIES: Final = 3
 _SAVED_PER_PAGE: Final = 50

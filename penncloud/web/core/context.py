@@ -1,9 +1,10 @@
-"""What the pages of all features use: services, configuration, templates and navigation."""
+"""What the pages of all features use: services, configuration, templates, navigation and link previews."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection
 from typing import Any, Final
+from urllib.parse import SplitResult
 
 from attrs import define, field, frozen
 from jinja2 import Environment as Templates
@@ -12,6 +13,7 @@ from markupsafe import Markup
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import reader_locale
 from penncloud.platform.i18n.catalogues import ENGLISH, catalogue_of
 from penncloud.platform.scheduling.long_work import chunks, paced
@@ -25,12 +27,43 @@ from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
 from penncloud.web.core.languages import locale_of, note_browser
-from penncloud.web.core.link_previews import LinkPreviews
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
 
 # Pieces that `long_page` renders in one step. Jinja yields about two for each row of a table.
 _PIECES_PER_STEP: Final = 16
+
+
+@frozen
+class LinkPreview:
+    icon: str  # name of a symbol in templates/icons.html
+    title: str
+    detail: str = ""  # one line, with times in the reader's zone
+    image_url: str = ""
+
+
+Describer = Callable[[WebRequest, SplitResult], Awaitable[LinkPreview | None]]
+
+
+@define(eq=False)
+class LinkPreviews:
+    """Lets one feature preview a link to another. It has their describers by the beginning of their paths."""
+
+    _describers: dict[str, Describer] = field(factory=dict)
+
+    def add(self, prefix: str, describe: Describer) -> None:
+        """`describe` checks the rights of the request's user, and returns None or raises without them."""
+        self._describers[prefix] = describe
+
+    async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
+        """Return None for an unknown address, and equally for one that the user may not see."""
+        for prefix, describe in self._describers.items():
+            if url.path.startswith(prefix):
+                try:
+                    return await describe(request, url)
+                except PennCloudError:
+                    return None
+        return None
 
 
 @frozen

@@ -12,8 +12,8 @@ from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.home.addresses import Address, addresses_of, parse_address
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.web.core.application import see_other
+from penncloud.web.core.context import LinkPreview
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.link_previews import LinkPreview
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, describe, kind_text, url_of
 

@@ -27,10 +27,9 @@ from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.later import later_time
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY, download_type
-from penncloud.web.core.time_zones import time_zone
+from penncloud.web.core.time_zones import later_time, time_zone
 from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers

@@ -11,8 +11,8 @@ from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.mail.bulk_changes import MAX_SELECTED, BulkChange, Uid
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
 from penncloud.services.mail.mailbox.cells import MAX_UID
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import find_status
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.mail._mailbox_api import (

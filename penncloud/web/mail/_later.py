@@ -17,9 +17,8 @@ from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.sending.drafts import AlreadySent
 from penncloud.web.core.application import json_response
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.later import later_time
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.time_zones import time_zone
+from penncloud.web.core.time_zones import later_time, time_zone
 from penncloud.web.mail._layout import go_to
 from penncloud.web.mail._messages import MessageNotFound, MessagePages
 from penncloud.web.mail._places import Places, place_of

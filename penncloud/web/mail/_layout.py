@@ -12,8 +12,8 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.formats.collation import name_order
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import SEPARATOR
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest

@@ -24,8 +24,8 @@ from penncloud.services.mail.conversations.lists import Conversation, NotGrouped
 from penncloud.services.mail.conversations.members import THREAD_NEIGHBOURS, thread_around
 from penncloud.services.mail.mailbox.cells import added_fields, is_unread
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, TRASH
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.settings.mail_settings import allows_images, set_allows_images
 from penncloud.services.mail.storage.bodies import NoSuchMessage

@@ -9,7 +9,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.search.query import parse_query
 from penncloud.services.mail.search.results import reader_circumstances
 from penncloud.services.mail.search.searcher import SearchResult

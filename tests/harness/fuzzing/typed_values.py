@@ -15,7 +15,7 @@ from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.identity.meeting_address import BadMeetingService, parse_meeting_service
 from penncloud.web.calendars._typed import read_day
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.later import later_time
+from penncloud.web.core.time_zones import later_time
 
 DATES = [
     each.encode()

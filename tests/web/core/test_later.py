@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.later import later_time
+from penncloud.web.core.time_zones import later_time
 
 _BERLIN = ZoneInfo("Europe/Berlin")
 # A Saturday. The clocks go forward in the following night.

@@ -3,7 +3,7 @@
 - `additions`, `threads`, `references`: adding messages
 - `editor`, `marks`: marking, moving, copying and deleting them
 - `folders`, `folder_list`, `subscriptions`: the rules for folders, and their changes
-- `listings`, `uid_arrays`, `unread_counts`: the UIDs and flags of whole folders
+- `listings`, `uid_arrays`: the UIDs, flags and unread counts of whole folders
 - `sent_records`: what went to other servers in the last days
 - `cells`, `row`, `legacy`: how it is stored, and its jobs
 """

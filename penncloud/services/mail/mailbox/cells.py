@@ -247,7 +247,7 @@ ALL_COUNTERS: Final = _views("folders/FOLDER/NAME", COUNTER, "any counter", key=
 
 
 class Counters(NamedTuple):
-    """The counters of a folder. `unread_counts` explains `unread_kept`."""
+    """The counters of a folder. `listings` explains `unread_kept`."""
 
     last_uid: Column[int]
     messages: Column[int]

@@ -31,10 +31,10 @@ from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import Group, watch_groups
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, SHARED
+from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox, Overview
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.mailbox.subscriptions import UNSUBSCRIBED
-from penncloud.services.mail.mailbox.unread_counts import shown_overview
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.services.mail.sharing.exchange import Exchange
 from penncloud.store.table import Subscription
