@@ -100,8 +100,7 @@ def parse_items(arguments: Arguments) -> list[Item]:
             raise BadCommand("missing item")
         return _within_limits(items)
     for macro, names in _MACROS.items():
-        if arguments.peek(macro.encode()):
-            arguments.skip(macro.encode())
+        if arguments.skip(macro.encode()):
             return [Item(name) for name in names]
     return _within_limits([_item(arguments)])
 
@@ -178,19 +177,10 @@ def _format_field_name(name: str) -> str:
 
 
 def _section_text(arguments: Arguments) -> SectionText:
-    for text in _SECTION_TEXTS:
+    for text in ("HEADER.FIELDS.NOT", "HEADER.FIELDS", "HEADER", "TEXT", "MIME"):
         if arguments.skip(text.encode()):
             return text
     raise BadCommand("invalid section")
-
-
-_SECTION_TEXTS: Final[tuple[SectionText, ...]] = (
-    "HEADER.FIELDS.NOT",
-    "HEADER.FIELDS",
-    "HEADER",
-    "TEXT",
-    "MIME",
-)
 
 
 class MessageReader:
@@ -205,9 +195,8 @@ class MessageReader:
         self._indexes: Cache[tuple[str, bytes, bool], MessageIndex] = Cache(
             "imap_structures", max_bytes
         )
-        self._envelopes: Cache[str, bytes] = Cache(
-            "imap_envelopes", MAX_ENVELOPES_BYTES
-        )  # by `Entry.fields`
+        # By `Entry.fields`.
+        self._envelopes: Cache[str, bytes] = Cache("imap_envelopes", MAX_ENVELOPES_BYTES)
         self._holding: WeakValueDictionary[str, DeferredSemaphore] = WeakValueDictionary()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 
@@ -265,12 +254,9 @@ class MessageReader:
         if size <= _MAX_DIRECT_BYTES:
             found = index_message(await self.read(entry, 0, size), is_rev2)
         else:
-            await self._slots.acquire()
-            try:
+            async with self._slots:
                 message = await self.read(entry, 0, size)
                 found = await self._environment.run_in_thread(index_message, message, is_rev2)
-            finally:
-                self._slots.release()
         self._indexes.put(key, found, size_bytes=found.size_bytes)
         return found
 

@@ -60,9 +60,8 @@ class MessageCommands:
     _connection: Connection
     selected: SelectedFolder
     access: MailboxAccess
-    _described_flags: int = field(
-        default=0, init=False
-    )  # how many of `flags_in_use` the client knows
+    # How many of `flags_in_use` the client knows.
+    _described_flags: int = field(default=0, init=False)
 
     def methods(self) -> Methods:
         methods: Methods = {

@@ -222,16 +222,13 @@ class _Parser:
             case "ALL":
                 return _all([])
             case "RECENT":
-                return self._is_recent()
+                return _is_in(self._selected.recent)
             case "NEW":
-                return _all([self._is_recent(), _has_flag("\\Seen", False)])
+                return _all([_is_in(self._selected.recent), _has_flag("\\Seen", False)])
             case "OLD":
-                return _not(self._is_recent())
+                return _not(_is_in(self._selected.recent))
         arguments.space()
         return self._key_with_argument(name)
-
-    def _is_recent(self) -> Key:
-        return _is_in(self._selected.recent)
 
     def _is_in_set(self, *, are_uids: bool) -> Key:
         return _is_in(self._selected.uid_ranges(self._arguments.message_set(), are_uids=are_uids))
@@ -260,13 +257,8 @@ class _Parser:
                 )
             case "LARGER" | "SMALLER":
                 size = arguments.number()
-                return _with_entry(
-                    lambda entry: (
-                        (message_size(entry) > size)
-                        if name == "LARGER"
-                        else (message_size(entry) < size)
-                    )
-                )
+                compare = operator.gt if name == "LARGER" else operator.lt
+                return Key(lambda each: compare(message_size(each.entry), size))
         return self._text_key(name)
 
     def _alternatives(self) -> list[Key]:
@@ -369,17 +361,13 @@ def _has_flag(flag: str, expected: bool) -> Key:
     return Key(matches, WithFlag(wanted) if expected else Outside(WithFlag(wanted)), is_exact=True)
 
 
-def _with_entry(test: Callable[[Entry], bool], scope: Scope = EVERYTHING) -> Key:
-    return Key(lambda each: test(each.entry), scope)
-
-
 def _received(name: str, day: date) -> Key:
     compare, midnight_s = _COMPARISONS[name], timegm(day.timetuple())
     # With a second to spare, because dates are rounded.
     start_s = 0 if name == "BEFORE" else midnight_s - 1
     stop_s = {"BEFORE": midnight_s, "ON": midnight_s + _DAY_S, "SINCE": MAX_MS}[name]
-    return _with_entry(
-        lambda entry: compare(datetime.fromtimestamp(entry.date, UTC).date(), day),
+    return Key(
+        lambda each: compare(datetime.fromtimestamp(each.entry.date, UTC).date(), day),
         Received(start_s, stop_s),
     )
 

@@ -15,7 +15,7 @@ from penncloud.imap.context import ImapContext
 from penncloud.imap.search import Found, Searcher, parse_search
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.sorting import parse_order, sort_messages
-from penncloud.imap.syntax import Arguments, BadCommand, Ranges, Refused, ranges_of
+from penncloud.imap.syntax import Arguments, BadCommand, Ranges, Refused, format_range, ranges_of
 from penncloud.imap.threads import format_threads, thread_fields
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import CHUNK_ITEMS, chunks, paced, paced_list
@@ -142,8 +142,7 @@ class SearchCommands:
             case "MIN" | "MAX" if uids:
                 return f" {option} {self._number(uids[0 if option == 'MIN' else -1], by_uid)}"
             case "ALL" if uids:
-                ranges = await self._ranges(uids, by_uid)
-                texts = (str(low) if low == high else f"{low}:{high}" for low, high in ranges)
+                texts = map(format_range, await self._ranges(uids, by_uid))
                 return " ALL " + ",".join(await paced_list(self._context.environment, texts))
         return ""
 
@@ -184,9 +183,8 @@ class SearchCommands:
             described |= await run_in_thread(describe_all, listed, headers)
             # Header sections that have to be read can be large, so only few are held at a time.
             unlisted = [each for each in messages if needs_header and not each[1].fields]
-            for at in range(0, len(unlisted), _CONCURRENT_READS):
-                group = unlisted[at : at + _CONCURRENT_READS]
-                headers = list(await gather(self._read_header(entry) for _, entry in group))
+            for group in chunks(unlisted, _CONCURRENT_READS):
+                headers = await gather(self._read_header(entry) for _, entry in group)
                 described |= await run_in_thread(describe_all, group, headers)
         return described
 

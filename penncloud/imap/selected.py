@@ -94,7 +94,7 @@ class SelectedFolder:
     # UIDs of the saved search result. Some of the messages may have been deleted.
     search_result: Ranges = field(default=(), init=False)
     # UIDs of the messages that this session was the first to list (RFC 3501, 2.3.2).
-    _recent: list[tuple[int, int]] = field(factory=list, init=False)
+    recent: list[tuple[int, int]] = field(factory=list, init=False)
     # Modification sequences of messages whose flags this client has changed and already knows.
     _known_modseqs: dict[int, int] = field(factory=dict, init=False)
 
@@ -138,9 +138,9 @@ class SelectedFolder:
         if listed < last:
             first = max(first, listed + 1)
             # A session that waits all day gets one message after the other.
-            if self._recent and self._recent[-1][1] + 1 == first:
-                first, _ = self._recent.pop()
-            self._recent.append((first, last))
+            if self.recent and self.recent[-1][1] + 1 == first:
+                first, _ = self.recent.pop()
+            self.recent.append((first, last))
 
     def _append(self, each: MessageFlags) -> None:
         self.uids.append(each.uid)
@@ -162,17 +162,13 @@ class SelectedFolder:
         """Return the message numbers of those of the messages that exist."""
         return [number for uid in uids if (number := self.number_of(uid)) is not None]
 
-    @property
-    def recent(self) -> Ranges:
-        return self._recent
-
     def is_recent(self, uid: int) -> bool:
-        return is_in_ranges(uid, self._recent)
+        return is_in_ranges(uid, self.recent)
 
     def count_recent(self) -> int:
         return sum(
             bisect_right(self.uids, last) - bisect_left(self.uids, first)
-            for first, last in self._recent
+            for first, last in self.recent
         )
 
     def uid_ranges(self, messages: MessageSet, *, are_uids: bool) -> Ranges:

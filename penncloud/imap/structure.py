@@ -94,7 +94,7 @@ class _Indexer:
     ) -> tuple[bytes, bytes]:
         if isinstance(node, mime.Part):
             return self._describe_part(node, number, depth)
-        self._record(node, number, None)
+        self.parts[number] = PartLocation(node.header_start, node.start, node.end, None)
         return self._describe_children(node, number, depth)
 
     def _describe_children(
@@ -140,7 +140,9 @@ class _Indexer:
             kind, subtype = "application", "octet-stream"
         elif kind == "text":
             inner = short_inner = b" %d" % lines
-        self._record(part, number, part.encoding, text_start)
+        self.parts[number] = PartLocation(
+            part.header_start, part.start, part.end, part.encoding, text_start
+        )
         common = b"%b %b %b %b %b %b %d" % (
             quote(kind),
             quote(subtype),
@@ -152,17 +154,6 @@ class _Indexer:
         )
         extension = quote(headers.raw("content-md5")) + _extension(headers)
         return b"(%b%b %b)" % (common, inner, extension), b"(%b%b)" % (common, short_inner)
-
-    def _record(
-        self,
-        node: mime.Part | mime.Multipart,
-        number: PartNumber,
-        encoding: str | None,
-        text_start: int | None = None,
-    ) -> None:
-        self.parts[number] = PartLocation(
-            node.header_start, node.start, node.end, encoding, text_start
-        )
 
 
 # For a multipart without parts. A response must contain one.

@@ -342,12 +342,12 @@ async def paced_sequence_set(environment: Environment, numbers: Iterable[int]) -
     last: Ranges = ()
     async for chunk in paced(environment, chunks(numbers)):
         ranges = _merge([*last, *ranges_of(chunk)])
-        texts += map(_format_range, ranges[:-1])
+        texts += map(format_range, ranges[:-1])
         last = ranges[-1:]
-    return ",".join([*texts, *map(_format_range, last)])
+    return ",".join([*texts, *map(format_range, last)])
 
 
-def _format_range(numbers: tuple[int, int]) -> str:
+def format_range(numbers: tuple[int, int]) -> str:
     low, high = numbers
     return str(low) if low == high else f"{low}:{high}"
 
