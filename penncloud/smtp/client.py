@@ -42,7 +42,6 @@ from penncloud.smtp.data import DataEncoder
 # Keywords with their parameters, all in upper case.
 Extensions = Mapping[str, Sequence[str]]
 
-
 MAX_REPLY_LINES = 100
 # Bytes of a command without its CRLF (RFC 5321, 4.5.3.1.4).
 _MAX_COMMAND_BYTES = 510

@@ -20,7 +20,7 @@ from urllib.parse import quote
 from attrs import frozen
 
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, ascii_domain
-from penncloud.services.mail.authentication.dkim import split_fields
+from penncloud.services.mail.authentication.dkim import field_name, split_fields
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.compose import address_field, unstructured
 from penncloud.services.mail.message.headers import Headers, parse_parameters
@@ -144,7 +144,7 @@ class _Converter:
             return header
         fields = [each.replace(b"\0", b"") for each in split_fields(header)]
         if encoding:
-            fields = [each for each in fields if _name(each) != "content-transfer-encoding"]
+            fields = [each for each in fields if field_name(each) != "content-transfer-encoding"]
             fields += self._mime_fields(entity, encoding)
         if is_outermost or not self.allows_8bit:
             fields = [
@@ -217,16 +217,12 @@ def _escaped(match: re.Match[bytes]) -> bytes:
 # -- header fields -------------------------------------------------------------------------------------
 
 
-def _name(field: bytes) -> str:
-    return field.partition(b":")[0].strip().lower().decode("latin-1")
-
-
 def _ascii_field(field: bytes, charset: str, allows_utf8: bool) -> bytes:
     """Return a field with encoded words, encoded parameters and ASCII domains (RFC 6857, 3)."""
     name, _, value = field.partition(b":")
     if value.isascii() or not name.isascii():
         return field
-    key, shown = _name(field), name.decode().strip()
+    key, shown = field_name(field), name.decode().strip()
     headers = Headers(((key, value.strip()),), charset)
     if key in _ADDRESS_FIELDS:
         addresses = headers.addresses(key) or [NamedAddress(headers.text(key).rstrip(":; "), "")]
@@ -269,7 +265,7 @@ def _short_field(field: bytes, charset: str) -> bytes:
     if not has_long_line(field):
         return field
     name, _, value = field.partition(b":")
-    if _name(field) == "subject" and max(map(len, value.split()), default=0) >= MAX_LINE_BYTES:
+    if field_name(field) == "subject" and max(map(len, value.split()), default=0) >= MAX_LINE_BYTES:
         # Folding would add spaces to the word.
         text = Headers((("subject", value),), charset).text("subject")
         return unstructured(name.decode().strip(), text) + b"\r\n"

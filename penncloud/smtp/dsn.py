@@ -163,7 +163,19 @@ class StatusNotifier:
         original: bytes,
         message_id: str,
     ) -> bytes:
-        message = self._outgoing_message(item, action, original, message_id)
+        references = parse_headers(original)[0].message_ids("message-id", 1)
+        domain = self._local_delivery.domain
+        message = OutgoingMessage(
+            sender=NamedAddress(translate(MAIL_SYSTEM), f"mailer-daemon@{domain}"),
+            to=(NamedAddress("", item.sender),),
+            subject=translate(_SUBJECTS[action]),
+            text="",
+            date=self._environment.now(),
+            message_id=f"<{message_id}@{domain}>",
+            in_reply_to=references[0] if references else "",
+            references=tuple(references),
+            extra=REPLIED_FIELDS,
+        )
         return _compose(
             message, item, recipients, action, original=original, hostname=self._hostname
         )
@@ -177,24 +189,6 @@ class StatusNotifier:
             return b""
         _, body_start = parse_headers(head)
         return head[: min(body_start, _ORIGINAL_BYTES)].rstrip(b"\r\n") + b"\r\n"
-
-    def _outgoing_message(
-        self, item: Item, action: Action, original: bytes, message_id: str
-    ) -> OutgoingMessage:
-        references = parse_headers(original)[0].message_ids("message-id", 1)
-        return OutgoingMessage(
-            sender=NamedAddress(
-                translate(MAIL_SYSTEM), f"mailer-daemon@{self._local_delivery.domain}"
-            ),
-            to=(NamedAddress("", item.sender),),
-            subject=translate(_SUBJECTS[action]),
-            text="",
-            date=self._environment.now(),
-            message_id=f"<{message_id}@{self._local_delivery.domain}>",
-            in_reply_to=references[0] if references else "",
-            references=tuple(references),
-            extra=REPLIED_FIELDS,
-        )
 
 
 def _forwarder(address: str, action: Action) -> Recipient:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred, succeed
@@ -44,9 +44,7 @@ class MailRouter(MXCalculator):
         self._dns = dns_client
         self._candidates: list[dns.Record_MX] = []
         try:
-            self._private_networks: list[IPv4Network | IPv6Network] = [
-                ip_network(text) for text in config.private_mx_networks
-            ]
+            self._private_networks = [ip_network(text) for text in config.private_mx_networks]
         except ValueError as error:
             raise ConfigurationError(f"[smtp]: private_mx_networks: {error}") from error
 

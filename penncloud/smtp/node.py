@@ -36,7 +36,6 @@ from penncloud.services.cluster.certificates import (
 )
 from penncloud.services.formats.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
-from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
 from penncloud.smtp.relay import Relay
@@ -98,20 +97,10 @@ class SmtpNode:
         # Frontends run all other jobs.
         jobs = Jobs(table, environment, lambda: [{TRAINING_JOB: SpamTrainer(rspamd, mail).train}])
         self._training = JobRunner(jobs, table, environment, role.id, cloud.incarnation)
-        self._server = SmtpServer(
-            environment,
-            InboundDelivery(
-                environment,
-                local_delivery,
-                outbox,
-                config.hostname,
-                self._dns,
-                rspamd=scanner,
-            ),
-            registry,
-            config,
-            cluster.max_message_bytes,
+        inbound = InboundDelivery(
+            environment, local_delivery, outbox, config.hostname, self._dns, rspamd=scanner
         )
+        self._server = SmtpServer(environment, inbound, registry, config, cluster.max_message_bytes)
         self._submission = SubmissionService(
             environment,
             cloud.authenticator,
@@ -130,7 +119,7 @@ class SmtpNode:
             outbox,
             Signer(environment, [mail.dkim_keys(self._dns, each) for each in cluster.domains]),
             self._relay,
-            StatusNotifier(environment, local_delivery, outbox, config.hostname),
+            inbound.notifier,
             registry,
             config,
         )
@@ -143,7 +132,6 @@ class SmtpNode:
             role.host,
             lambda: [each.listening for each in (self._port, *self._other_ports)],
         )
-        self._incarnation = cloud.incarnation
         self._directory = directory
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None
@@ -242,7 +230,7 @@ class SmtpNode:
                 proxy_port=port_of(self._proxy_port),
                 data_version=self.cloud.migrations.latest,
             ),
-            incarnation=self._incarnation,
+            incarnation=self.cloud.incarnation,
             on_coordinators=self._table.use_coordinators,
         )
 
@@ -252,8 +240,7 @@ class SmtpNode:
         if self._certificate_updates is not None:
             self._certificate_updates.stop()
         await self._floating_ports.stop()
-        await self._port.close()
-        for port in self._other_ports:
+        for port in (self._port, *self._other_ports):
             await port.close()
         if self._proxy_port is not None:
             await maybeDeferred(self._proxy_port.stopListening)

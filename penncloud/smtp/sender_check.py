@@ -30,6 +30,7 @@ from penncloud.services.mail.authentication.dkim import (
     Canonicalization,
     Signature,
     SignatureError,
+    field_name,
     parse_signature,
     verify,
 )
@@ -167,7 +168,7 @@ class SenderCheck:
         self._signatures: list[Signature] = []
         self._invalid: list[_DkimResult] = []
         self._hashes: dict[Canonicalization, BodyHash] = {}
-        signatures = [field for field in fields if _name(field) == b"dkim-signature"]
+        signatures = [field for field in fields if field_name(field) == "dkim-signature"]
         for field in signatures[:MAX_SIGNATURES]:
             try:
                 signature = parse_signature(field)
@@ -189,8 +190,8 @@ class SenderCheck:
         """
         authors = _authors(self._fields)
         from_domain = _domain_of(authors[0]) if len(authors) == 1 else ""
-        checking_spf = _start(self._check_spf(client, sender, helo))
-        looking_up = _start(self._look_up_policy(from_domain))
+        checking_spf = Deferred.fromCoroutine(self._check_spf(client, sender, helo))
+        looking_up = Deferred.fromCoroutine(self._look_up_policy(from_domain))
         dkim = await self._check_dkim()
         spf_result = await checking_spf
         lookup = await looking_up
@@ -330,21 +331,13 @@ class SenderCheck:
 
     async def _limit_time(self, check: Coroutine[Any, Any, _T]) -> _T:
         """Raises TimeoutError."""
-        return await _start(check).addTimeout(TIMEOUT_S, self._environment.reactor)
-
-
-def _start(coroutine: Coroutine[Any, Any, _T]) -> Deferred[_T]:
-    return Deferred.fromCoroutine(coroutine)
+        return await Deferred.fromCoroutine(check).addTimeout(TIMEOUT_S, self._environment.reactor)
 
 
 def _authors(fields: Sequence[bytes]) -> list[NamedAddress]:
     """Return the first authors in each From field."""
-    found = (parse_headers(field)[0] for field in fields if _name(field) == b"from")
+    found = (parse_headers(field)[0] for field in fields if field_name(field) == "from")
     return [author for headers in found for author in headers.addresses("from", 2)]
-
-
-def _name(field: bytes) -> bytes:
-    return field.partition(b":")[0].strip().lower()
 
 
 def _domain_of(author: NamedAddress) -> str:

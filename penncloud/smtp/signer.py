@@ -85,8 +85,6 @@ class Sealer:
 class Signer:
     """Signs messages with the keys of their authors' domains. The first domain signs all other messages."""
 
-    log = Logger()
-
     def __init__(self, environment: Environment, keys: Sequence[DkimKeys]) -> None:
         self._environment = environment
         self._domains = {each.domain: _DomainKey(environment, each) for each in keys}

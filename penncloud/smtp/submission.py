@@ -184,7 +184,10 @@ class UserMessage:
             self._organizer = authors[0]
             data = self._header.replace_author(senders[0], data)
         await self._store(data)
-        await self._check_author()
+        await self._check_addresses(self._header.authors)
+        # Recipients see this field, and scripts may have another sender in the envelope.
+        for each in self._header.authors[:1]:
+            await self._message.set_author(each.address)
 
     async def _store(self, data: bytes) -> None:
         if self._delivery.service.rspamd is not None or self._organizer is not None:
@@ -194,14 +197,8 @@ class UserMessage:
         except TooLarge as error:
             raise _as_refusal(error) from error
 
-    async def _check_author(self) -> None:
-        """Raise Refusal unless the user can send from the addresses in the field From."""
-        await self._check_addresses(self._header.authors)
-        # Recipients see this field, and scripts may have another sender in the envelope.
-        for each in self._header.authors[:1]:
-            await self._message.set_author(each.address)
-
     async def _check_addresses(self, authors: Iterable[NamedAddress]) -> None:
+        """Raise Refusal unless the user can send from these addresses in the field From."""
         for each in authors:
             if not await self._is_own(each):
                 raise self._foreign_author(each)
