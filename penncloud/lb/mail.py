@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final, cast
 
 from prometheus_client import CollectorRegistry, Gauge
@@ -86,7 +87,8 @@ class MailBalancer:
         """Listen on all ports. Raises ConfigurationError."""
         for service, port in self._ports.items():
             if port:
-                factory = _ClientFactory(self, service)
+                factory = ServerFactory.forProtocol(partial(_Client, self, service))
+                factory.noisy = False
                 self.listening.append(
                     await listen(self.environment.reactor, self._host, port, factory)
                 )
@@ -163,17 +165,6 @@ class MailBalancer:
             return None
         server = servers.find(f"{node.host}:{node.proxy_port}", ForwardedConnections)
         return None if server is None else server.services.get(service)
-
-
-class _ClientFactory(ServerFactory):
-    noisy = False
-
-    def __init__(self, balancer: MailBalancer, service: str) -> None:
-        self._balancer = balancer
-        self._service = service
-
-    def buildProtocol(self, addr: Any) -> _Client:
-        return _Client(self._balancer, self._service)
 
 
 class _Side(Protocol):

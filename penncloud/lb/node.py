@@ -16,7 +16,7 @@ from penncloud.lb.mail import MailBalancer
 from penncloud.lb.proxy import Proxy
 from penncloud.lb.proxy_site import ProxySite
 from penncloud.lb.rotation import Frontends
-from penncloud.lb.site import Balancer, https_redirect_site, redirecting_site
+from penncloud.lb.site import Balancer, HttpsRedirect, bodiless_site
 from penncloud.platform.config import Cluster, Lb, Role
 from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.connections.floating_ports import FloatingPorts
@@ -57,12 +57,13 @@ class LbNode:
         self._connections = ConnectionTable[ClientChannel](
             min(environment.max_clients // (2 if self._mail.is_enabled else 1), MAX_CONNECTIONS)
         )
+        balancer = Balancer(self._frontends, registry, redirects=role.mode != "proxy")
         self._site: ClientSite
         if role.mode == "proxy":
             proxy = Proxy(
                 environment,
                 role.public_host,
-                Balancer(self._frontends, registry, redirects=False),
+                balancer,
                 self._frontends,
                 TrustedProxies(role.trusted_proxies),
                 FrontendConnections(environment, cluster.machine),
@@ -70,12 +71,9 @@ class LbNode:
             )
             self._site = ProxySite(proxy, self._connections)
         else:
-            self._site = redirecting_site(
-                self._frontends, registry, environment.reactor, self._connections
-            )
+            self._site = bodiless_site(balancer, environment.reactor, self._connections)
         self._listening: IListeningPort | None = None
-        self._clear_listening: IListeningPort | None = None
-        self._plain_listening: IListeningPort | None = None
+        self._web_ports: list[IListeningPort] = []
         self._floating_ports = FloatingPorts(
             environment.reactor, cluster.tls_dir, role.host, self._ports
         )
@@ -114,13 +112,13 @@ class LbNode:
         self._listening = await listen(
             reactor, role.host, role.port, over_tls(reactor, certificate, self._site)
         )
+        self._web_ports.append(self._listening)
         if role.clear_port:
-            site = https_redirect_site(
-                self._https_address, _redirected_names(cluster), reactor, self._connections
-            )
-            self._clear_listening = await listen(reactor, role.host, role.clear_port, site)
+            redirect = HttpsRedirect(self._https_address, _redirected_names(cluster))
+            site = bodiless_site(redirect, reactor, self._connections)
+            self._web_ports.append(await listen(reactor, role.host, role.clear_port, site))
         if role.plain_port:
-            self._plain_listening = await listen(reactor, role.host, role.plain_port, self._site)
+            self._web_ports.append(await listen(reactor, role.host, role.plain_port, self._site))
         await self._mail.start()
         self._floating_ports.start()
         self._subscription = self._directory.subscribe(self._update)
@@ -150,8 +148,7 @@ class LbNode:
             self._site.proxy.connections.disconnect(machine)
 
     def _ports(self) -> list[IListeningPort]:
-        web = self._listening, self._clear_listening, self._plain_listening
-        return [*filter(None, web), *self._mail.listening]
+        return [*self._web_ports, *self._mail.listening]
 
     def _set_refusing(self, is_refusing: bool) -> None:
         for port in self._ports():
@@ -176,9 +173,8 @@ class LbNode:
         await self._floating_ports.stop()
         self._lost_machines.stop()
         self._refusal.stop()
-        for listening in (self._listening, self._clear_listening, self._plain_listening):
-            if listening is not None:
-                await maybeDeferred(listening.stopListening)
+        for listening in self._web_ports:
+            await maybeDeferred(listening.stopListening)
         await self._mail.stop()
         if isinstance(self._site, ProxySite):
             await self._site.proxy.close()

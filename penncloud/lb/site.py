@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import cache
 from io import BytesIO
 from typing import Any, Final
@@ -173,8 +173,11 @@ class Balancer(Resource):
         return page
 
 
-class _HttpsRedirect(Resource):
-    """Redirects every path to the balancer's HTTPS port."""
+class HttpsRedirect(Resource):
+    """Redirects every path to the balancer's HTTPS port, whose address `balancer` returns.
+
+    `names` has the public host names, each with the one to which its clients are sent.
+    """
 
     isLeaf = True
 
@@ -198,30 +201,7 @@ class _HttpsRedirect(Resource):
         return _redirect(request, 308, url_at(balancer, host, target))
 
 
-def redirecting_site(
-    frontends: Frontends,
-    registry: CollectorRegistry,
-    reactor: Any,
-    connections: ConnectionTable[ClientChannel],
-) -> ClientSite:
-    """Return the site that redirects clients to frontends."""
-    return _bodiless_site(Balancer(frontends, registry), reactor, connections)
-
-
-def https_redirect_site(
-    balancer: Callable[[], NodeInfo],
-    names: Mapping[str, str],
-    reactor: Any,
-    connections: ConnectionTable[ClientChannel],
-) -> ClientSite:
-    """Return the site of the unencrypted port. `balancer` returns the address of the encrypted one.
-
-    `names` has the public host names, each with the one to which its clients are sent.
-    """
-    return _bodiless_site(_HttpsRedirect(balancer, names), reactor, connections)
-
-
-def _bodiless_site(
+def bodiless_site(
     root: Resource, reactor: Any, connections: ConnectionTable[ClientChannel]
 ) -> ClientSite:
     return ClientSite(
@@ -230,12 +210,8 @@ def _bodiless_site(
 
 
 def _set_common_headers(request: Request) -> None:
-    headers: Sequence[tuple[bytes, bytes]] = (
-        (b"cache-control", b"no-store"),
-        (b"x-content-type-options", b"nosniff"),
-    )
-    for name, value in headers:
-        request.setHeader(name, value)
+    request.setHeader(b"cache-control", b"no-store")
+    request.setHeader(b"x-content-type-options", b"nosniff")
     if request.isSecure():
         request.setHeader(b"strict-transport-security", HSTS)
 

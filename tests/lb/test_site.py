@@ -19,8 +19,9 @@ from penncloud.lb.rotation import Frontends
 from penncloud.lb.site import (
     RETRY_AFTER_S,
     BadRequest,
+    Balancer,
+    bodiless_site,
     origin_form,
-    redirecting_site,
     requested_host,
     url_at,
 )
@@ -42,8 +43,8 @@ class SiteTests(SynchronousTestCase):
         self.clock = Clock()
         self.frontends = Frontends(self.clock)
         self.registry = CollectorRegistry()
-        self.site = redirecting_site(
-            self.frontends, self.registry, self.clock, ConnectionTable(100)
+        self.site = bodiless_site(
+            Balancer(self.frontends, self.registry), self.clock, ConnectionTable(100)
         )
         self.site.startFactory()
         self.addCleanup(self.site.stopFactory)
