@@ -36,10 +36,7 @@ from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.common import Common
 from penncloud.services.cooperation import BackupSetup
 from penncloud.store.coordinator.machines import by_machine
-from penncloud.store.table import (
-    IfVersion,
-    Unavailable,
-)
+from penncloud.store.table import IfVersion, Unavailable
 
 BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
 _MAX_LISTED: Final = 400

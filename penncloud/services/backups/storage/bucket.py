@@ -20,6 +20,7 @@ import tempfile
 import threading  # noqa: TID251 - the lock has to be renewed while the backup blocks
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import IO, Any, Final
 
 from botocore.config import Config
@@ -30,7 +31,7 @@ from botocore.session import Session
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSIONS
-from penncloud.services.backups.storage.files import LOCK, NewFile
+from penncloud.services.backups.storage.files import LOCK, NewFile, read_blocks
 from penncloud.store.client.bucket_url import BucketUrl
 from penncloud.store.client.s3_responses import S3Error
 
@@ -102,18 +103,7 @@ class BucketFiles:
         return {name: each["Size"] for name, each in listed if not name.endswith("/")}
 
     def read(self, name: str, offset: int, size: int) -> bytes:
-        number, start = divmod(offset, _BLOCK_BYTES)
-        parts = []
-        while size:
-            if (block := self._blocks.get((name, number))) is None:
-                block = self._read_block(name, number)
-                self._blocks.put((name, number), block, size_bytes=len(block))
-            parts.append(block[start : start + size])
-            size -= len(parts[-1])
-            if len(block) < _BLOCK_BYTES:
-                break
-            number, start = number + 1, 0
-        return b"".join(parts)
+        return read_blocks(partial(self._read_block, name), _BLOCK_BYTES, offset, size)
 
     def create(self, name: str) -> NewFile:
         def upload(content: IO[bytes]) -> None:
@@ -203,11 +193,14 @@ class BucketFiles:
         self._kept.forget(name)
 
     def _read_block(self, name: str, number: int) -> bytes:
+        if (block := self._blocks.get((name, number))) is not None:
+            return block
         block = self._kept.get(name, number)
         if block is None:
             block = self._download(name, number * _BLOCK_BYTES)
             if name.startswith("layers/"):
                 self._kept.add(name, number, block)
+        self._blocks.put((name, number), block, size_bytes=len(block))
         return block
 
     def _download(self, name: str, start: int) -> bytes:

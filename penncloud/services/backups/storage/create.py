@@ -22,6 +22,7 @@ from attrs import define, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.backups.plan.plan import NAME_FORMAT
 from penncloud.services.backups.plan.state import CLUSTER_ID, StoredPlan
@@ -278,11 +279,9 @@ class _Backup:
                     self._add(known)
                 else:
                     unread.append(cell)
-            for start in range(0, len(unread), _CONCURRENT_READS):
-                await self._read_and_add(
-                    snapshot, tablet, unread[start : start + _CONCURRENT_READS]
-                )
-                self._show_progress(snapshot, _position(tablet, unread[start]))
+            for cells in chunks(unread, _CONCURRENT_READS):
+                await self._read_and_add(snapshot, tablet, cells)
+                self._show_progress(snapshot, _position(tablet, cells[0]))
             if page:
                 self._show_progress(snapshot, _position(tablet, page[-1]))
         self.tablets.append(replace(saved, layer=self._writer.finish_tablet()))

@@ -10,6 +10,7 @@ cannot be cut off unnoticed. It is padded to a power of two, which hides the exa
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from cryptography.cobblestone import Cobblestone128Decryptor, Cobblestone128Encryptor
@@ -17,7 +18,7 @@ from cryptography.exceptions import InvalidTag
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
-from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile
+from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile, read_blocks
 
 SEGMENT_BYTES: Final = 128 * 1024
 _MIN_PADDED_BYTES: Final = 4096
@@ -67,18 +68,7 @@ class EncryptedFiles:
         return {name: _content_size(size) for name, size in self._files.sizes(folder).items()}
 
     def read(self, name: str, offset: int, size: int) -> bytes:
-        number, start = divmod(offset, SEGMENT_BYTES)
-        parts = []
-        while size:
-            if (segment := self._segments.get((name, number))) is None:
-                segment = self._read_segment(name, number)
-                self._segments.put((name, number), segment, size_bytes=len(segment))
-            parts.append(segment[start : start + size])
-            size -= len(parts[-1])
-            if len(segment) < SEGMENT_BYTES:
-                break
-            number, start = number + 1, 0
-        return b"".join(parts)
+        return read_blocks(partial(self._read_segment, name), SEGMENT_BYTES, offset, size)
 
     def create(self, name: str) -> NewFile:
         self._segments.clear()
@@ -99,6 +89,8 @@ class EncryptedFiles:
         self._files.close()
 
     def _read_segment(self, name: str, number: int) -> bytes:
+        if (segment := self._segments.get((name, number))) is not None:
+            return segment
         # One more byte shows whether something follows the last segment.
         stored = self._files.read(name, number * _STORED_SEGMENT_BYTES, _STORED_SEGMENT_BYTES + 1)
         decryptor = Cobblestone128Decryptor(self._key.secret, _context(name, number))
@@ -109,7 +101,9 @@ class EncryptedFiles:
         size = int.from_bytes(plain[:_LENGTH_BYTES], "big")
         if (size == SEGMENT_BYTES) != (len(stored) > _STORED_SEGMENT_BYTES):
             raise BackupDamaged.of(self, name, "cut off or extended")
-        return plain[_LENGTH_BYTES : _LENGTH_BYTES + size]
+        segment = plain[_LENGTH_BYTES : _LENGTH_BYTES + size]
+        self._segments.put((name, number), segment, size_bytes=len(segment))
+        return segment
 
 
 class _NewFile:

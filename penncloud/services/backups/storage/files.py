@@ -7,13 +7,11 @@ import errno
 import os
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, Protocol
 
-from penncloud.platform.disks.disk_problems import (
-    mount_advice,
-)
+from penncloud.platform.disks.disk_problems import mount_advice
 from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.plain_files import sync_directory
@@ -106,6 +104,22 @@ def read_file(files: Files, name: str) -> bytes | None:
         if isinstance(error.__cause__, FileNotFoundError | NotADirectoryError):
             return None
         raise
+
+
+def read_blocks(
+    block_at: Callable[[int], bytes], block_bytes: int, offset: int, size: int
+) -> bytes:
+    """Return a part of a file that is read in numbered blocks. Only the last one is shorter."""
+    number, start = divmod(offset, block_bytes)
+    parts = []
+    while size:
+        block = block_at(number)
+        parts.append(block[start : start + size])
+        size -= len(parts[-1])
+        if len(block) < block_bytes:
+            break
+        number, start = number + 1, 0
+    return b"".join(parts)
 
 
 def write_file(files: Files, name: str, content: bytes) -> None:

@@ -29,7 +29,7 @@ from penncloud.services.backups.storage.repository import (
     no_progress,
 )
 from penncloud.services.base import migrations
-from penncloud.services.base.concurrency import TaskPool, gather
+from penncloud.services.base.concurrency import TaskPool, gather, gather_limited
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import Row
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
@@ -108,11 +108,8 @@ async def restore_backup(
     await writer.finish()
     target.report(f"{writer.cells:,} cells written")
     tablets = (await target.tablet_map()).tablets
-    for start in range(0, len(tablets), _CONCURRENT_TABLETS):
-        await gather(
-            _advance_version(target, tablet, minimum_version(manifest, tablet))
-            for tablet in tablets[start : start + _CONCURRENT_TABLETS]
-        )
+    advances = (_advance_version(target, x, minimum_version(manifest, x)) for x in tablets)
+    await gather_limited(_CONCURRENT_TABLETS, advances)
     await _verify(manifest, target)
     # The moment of the backup can be in the middle of a conversion or a job.
     await migrations.Migrations(target.table).start_over()
@@ -158,9 +155,8 @@ async def _delete_contents(target: Target) -> None:
     try:
         for tablet in snapshot.tablets:
             async for page in snapshot.cells(tablet, 0):
-                for cell in page:
-                    if is_saved(cell):
-                        await writer.add(cell.row, DeleteCell(cell.col))
+                for cell in filter(is_saved, page):
+                    await writer.add(cell.row, DeleteCell(cell.col))
     finally:
         await writer.finish()
         await snapshot.close()
@@ -240,10 +236,9 @@ async def _verify(manifest: Manifest, target: Target) -> None:
     try:
         for tablet in snapshot.tablets:
             async for page in snapshot.cells(tablet, MAX_VALUE_BYTES):
-                for cell in page:
-                    if is_saved(cell):
-                        value_hash = hashlib.sha256(cell.value).digest()
-                        digest.add(cell.row, cell.col, cell.size, value_hash)
+                for cell in filter(is_saved, page):
+                    value_hash = hashlib.sha256(cell.value).digest()
+                    digest.add(cell.row, cell.col, cell.size, value_hash)
                 target.progress("Comparing", digest.bytes / max(1, manifest.bytes))
     finally:
         await snapshot.close()
