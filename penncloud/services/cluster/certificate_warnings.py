@@ -114,13 +114,8 @@ class CertificateWarnings:
         self, mailing: _Mailing, version: int, write: Callable[..., tuple[str, str]]
     ) -> None:
         """`write` returns the subject and the text for a reader in its argument `zone`."""
-
-        async def save(mailing: _Mailing, version: int) -> int:
-            return await CERTIFICATE_ROW.open(self._table).put_if_version(
-                _MAILING, version, mailing
-            )
-
-        version = await save(mailing, version)
+        save = partial(CERTIFICATE_ROW.open(self._table).put_if_version, _MAILING)
+        version = await save(version, mailing)
         addresses = await self._addresses()
         is_complete = bool(addresses)
         for address, person in addresses:
@@ -134,9 +129,9 @@ class CertificateWarnings:
                     is_complete = False
                     continue
             mailing = replace(mailing, sent_to=(*mailing.sent_to, address))
-            version = await save(mailing, version)
+            version = await save(version, mailing)
         if is_complete:
-            await save(replace(mailing, retry_at=None), version)
+            await save(version, replace(mailing, retry_at=None))
 
     async def _addresses(self) -> list[tuple[str, Person | None]]:
         """Return all addresses of the administrators with their owners. Apps may refuse our certificate."""

@@ -54,8 +54,6 @@ class ClusterFeature(Feature):
         self._directory = common.directory
         self._environment = common.environment
         self._cluster = common.cluster
-        self._now = common.environment.now
-        self._has_certificate = bool(common.cluster.acme_names)
         dns, directory = common.outside.dns, common.directory
         challenges = (
             None if directory is None else DnsChallenges(common.environment, directory, dns)
@@ -77,7 +75,7 @@ class ClusterFeature(Feature):
         return CertificateSecrets(self._environment, row, self._cluster, self.renewal).all()
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {CERTIFICATE: self._check_certificate} if self._has_certificate else {}
+        return {CERTIFICATE: self._check_certificate} if self._cluster.acme_names else {}
 
     async def configuration(self) -> ConfigurationReport | None:
         """See `read_report`."""
@@ -100,4 +98,4 @@ class ClusterFeature(Feature):
             await self.renewal.renew()
         finally:
             await self._warnings.check()
-        return self._now() + CERTIFICATE.delay_s
+        return self._environment.now() + CERTIFICATE.delay_s

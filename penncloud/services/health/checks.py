@@ -259,10 +259,8 @@ class Checks:
         found: dict[str, Finding | None] = {}
         for machine in by_machine(nodes):
             own = [reports[node.id] for node in machine.nodes if node.id in reports]
-            disk, certificates = (
-                tr("disk of {name}", name=machine.name),
-                tr("certificates of {name}", name=machine.name),
-            )
+            disk = tr("disk of {name}", name=machine.name)
+            certificates = tr("certificates of {name}", name=machine.name)
             found[disk] = server_findings.check_disks(disk, own, history)
             found[certificates] = server_findings.check_certificates(certificates, own, self._now())
         return Result(
@@ -363,10 +361,8 @@ class Checks:
     async def _check_domain(self, domain: str, smtp: Smtp) -> list[Finding]:
         has_resolver = smtp.resolver and self._can_reach(parse_address(smtp.resolver)[0], smtp)
         resolver = smtp.resolver if has_resolver else ""
-        dns, http = (
-            DnsClient(configured_resolver(self._clock, resolver, is_public=True)),
-            self._http,
-        )
+        dns = DnsClient(configured_resolver(self._clock, resolver, is_public=True))
+        http = self._http
         checker = RecordChecker(
             dns,
             self._common.feature(MailFeature).dkim_keys(dns, domain),

@@ -13,6 +13,9 @@ from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
 
 MACHINES: Final = trc("what is checked", "machines")
+_COORDINATORS: Final = trc("what is checked", "coordinators")
+_SERVERS: Final = trc("what is checked", "servers")
+_TABLETS: Final = trc("what is checked", "tablets")
 COPYING: Final = "copying"
 DOWN: Final = "down"
 # The ids of the warnings that last until missing copies are restored.
@@ -92,7 +95,7 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
     if not leaders:
         yield Finding(
             "bad",
-            trc("what is checked", "coordinators"),
+            _COORDINATORS,
             tr("no leader"),
             tr(
                 "start more coordinators: {majority} of {total} have to be running",
@@ -107,7 +110,7 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
         yield Finding(
             level,
-            trc("what is checked", "coordinators"),
+            _COORDINATORS,
             tr("{servers} down", servers=", ".join(sorted(dead))),
             advice,
             DOWN,
@@ -116,7 +119,7 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
     elif count < minimum:
         yield Finding(
             "warn",
-            trc("what is checked", "coordinators"),
+            _COORDINATORS,
             tr("1: no failover if it fails")
             if count == 1
             else tr("{count}: too few for a failover", count=count),
@@ -125,9 +128,7 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         )
     else:
         yield Finding(
-            "ok",
-            trc("what is checked", "coordinators"),
-            tr("{count}, leader {leader}", count=count, leader=leaders[0]),
+            "ok", _COORDINATORS, tr("{count}, leader {leader}", count=count, leader=leaders[0])
         )
 
 
@@ -136,7 +137,7 @@ def _check_nodes(view: ClusterView) -> Iterable[Finding]:
     missing = [node for node in nodes if node.state in ("dead", "suspected")]
     if len(missing) == len(nodes):
         advice = tr("run `penncloud up`, or with systemd `systemctl start penncloud.target`")
-        yield Finding("bad", trc("what is checked", "servers"), tr("none is running"), advice)
+        yield Finding("bad", _SERVERS, tr("none is running"), advice)
         return
     available = {node.role for node in nodes if node not in missing}
 
@@ -185,11 +186,7 @@ def _check_nodes(view: ClusterView) -> Iterable[Finding]:
             )
             yield Finding(level_of(node), node.id, text, advice, DOWN, _SERVERS_PAGE)
     if not missing:
-        yield Finding(
-            "ok",
-            trc("what is checked", "servers"),
-            trn("all {count} running", "all {count} running", len(nodes)),
-        )
+        yield Finding("ok", _SERVERS, trn("all {count} running", "all {count} running", len(nodes)))
 
 
 def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Finding]:
@@ -204,14 +201,7 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
     for state, text in advice.items():
         if ids := by_state.get(state):
             level: Level = "warn" if state == "degraded" else "bad"
-            yield Finding(
-                level,
-                trc("what is checked", "tablets"),
-                _tablets_text(state, ids),
-                text,
-                state,
-                _TABLETS_PAGE,
-            )
+            yield Finding(level, _TABLETS, _tablets_text(state, ids), text, state, _TABLETS_PAGE)
     few = [tablet.id for tablet in view.tablets if len(tablet.members) < replication_factor]
     if few:
         yield Finding(
@@ -244,17 +234,10 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
             url=_TABLETS_PAGE,
         )
     if not view.tablets:
-        yield Finding(
-            "bad",
-            trc("what is checked", "tablets"),
-            trc("no tablets", "none"),
-            tr("start the storage servers"),
-        )
+        yield Finding("bad", _TABLETS, trc("no tablets", "none"), tr("start the storage servers"))
     elif set(by_state) == {"ok"}:
         yield Finding(
-            "ok",
-            trc("what is checked", "tablets"),
-            trn("all {count} available", "all {count} available", len(view.tablets)),
+            "ok", _TABLETS, trn("all {count} available", "all {count} available", len(view.tablets))
         )
 
 

@@ -17,6 +17,8 @@ from penncloud.services.identity.oidc.errors import CHECK_SETTINGS, ProviderErro
 from penncloud.services.identity.oidc.provider import Provider
 
 PUBLIC_CERTIFICATE: Final = tr("public certificate")
+_JOBS: Final = trc("what is checked", "jobs")
+_DATA: Final = trc("what is checked", "data")
 _JOB_FAILURES_WARN: Final = 3
 _JOB_DELAY_WARN_S: Final = 3600.0
 
@@ -36,9 +38,7 @@ def check_jobs(jobs: Sequence[JobInfo], now: float, *, has_more: bool = False) -
         advice = tr(
             "see `penncloud job list --failing`; remove the cause, then `penncloud job retry`"
         )
-        findings.append(
-            Finding("warn", trc("what is checked", "jobs"), text, advice, "failing", "/admin/jobs")
-        )
+        findings.append(Finding("warn", _JOBS, text, advice, "failing", "/admin/jobs"))
     overdue = now - _JOB_DELAY_WARN_S
     if late := [job for job in jobs if not job.server and job.due.timestamp() < overdue]:
         text = trn(
@@ -48,9 +48,7 @@ def check_jobs(jobs: Sequence[JobInfo], now: float, *, has_more: bool = False) -
             job=late[0].name,
         )
         advice = tr("check that frontends and mail servers are running; see `penncloud job list`")
-        findings.append(
-            Finding("warn", trc("what is checked", "jobs"), text, advice, "overdue", "/admin/jobs")
-        )
+        findings.append(Finding("warn", _JOBS, text, advice, "overdue", "/admin/jobs"))
     text = trn("{count} waiting or running", "{count} waiting or running", len(jobs))
     if has_more:
         text = trn(
@@ -58,7 +56,7 @@ def check_jobs(jobs: Sequence[JobInfo], now: float, *, has_more: bool = False) -
             "more than {count} waiting or running",
             len(jobs),
         )
-    return findings or [Finding("ok", trc("what is checked", "jobs"), text)]
+    return findings or [Finding("ok", _JOBS, text)]
 
 
 def check_data(status: DataStatus) -> Finding:
@@ -68,8 +66,8 @@ def check_data(status: DataStatus) -> Finding:
             "upgrade these servers, or remove those that are gone with `penncloud node remove ID`"
             " (or with the name of their machine)"
         )
-        return Finding("warn", trc("what is checked", "data"), status.text, advice, "older-servers")
-    return Finding("ok", trc("what is checked", "data"), status.text)
+        return Finding("warn", _DATA, status.text, advice, "older-servers")
+    return Finding("ok", _DATA, status.text)
 
 
 def check_public_certificate(

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
-from twisted.internet.protocol import Protocol
-
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.i18n import Listed, tr, trc, trn
-from penncloud.rpc.endpoints import client_endpoint, connect
+from penncloud.rpc.endpoints import can_connect
 from penncloud.services.base.findings import Finding
 from penncloud.services.health.reports import ServerReport
 from penncloud.services.mail.authentication.dns_records import RecordChecker
@@ -26,6 +24,7 @@ _CONNECT_TIMEOUT_S: Final = 5.0
 HIDDEN_WARN_S: Final = 7 * 86_400.0
 INCOMING: Final = tr("incoming mail")
 _PRIVATE_CLIENT: Final = "penncloud_smtp_private_client_seconds"
+_SPAM: Final = trc("what is checked", "spam")
 _QUEUE: Final = tr("mail queue")
 _QUEUE_PAGE: Final = "/admin/mail-queue"
 
@@ -120,29 +119,13 @@ async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
     if not smtp.rspamd:
         return []
     url = urlsplit(smtp.rspamd)
-    try:
+    with suppress(ValueError):  # The port is invalid.
         port = url.port or (443 if url.scheme == "https" else 80)
-        endpoint = client_endpoint(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S)
-        connection: Any = await connect(endpoint, Protocol)
-    except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
-        text = tr(
-            "rspamd does not answer at {url}, so mail is delivered unchecked", url=smtp.rspamd
-        )
-        return [
-            Finding(
-                "warn",
-                trc("what is checked", "spam"),
-                text,
-                tr("start rspamd, or correct `rspamd` in [smtp]"),
-                "rspamd",
-            )
-        ]
-    connection.transport.abortConnection()
-    return [
-        Finding(
-            "ok", trc("what is checked", "spam"), tr("rspamd answers at {url}", url=smtp.rspamd)
-        )
-    ]
+        if await can_connect(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S):
+            return [Finding("ok", _SPAM, tr("rspamd answers at {url}", url=smtp.rspamd))]
+    text = tr("rspamd does not answer at {url}, so mail is delivered unchecked", url=smtp.rspamd)
+    advice = tr("start rspamd, or correct `rspamd` in [smtp]")
+    return [Finding("warn", _SPAM, text, advice, "rspamd")]
 
 
 def _record_text(record: str, status: str) -> str:
@@ -158,21 +141,13 @@ async def check_records(
     checker: RecordChecker, cluster: Cluster, domain: str, url: str
 ) -> list[Finding]:
     """Check what large mail providers require of senders. `url` is the address of the pages."""
-    problems = [
-        _record_text(f"{each.type} {each.name}", each.status)
-        for each in await checker.check()
-        if each.status != "ok" and each.type != "SRV"
-    ]
+    faulty = [x for x in await checker.check() if x.status != "ok" and x.type != "SRV"]
     findings = [
         Finding("warn", domain, tr("other servers may refuse mail"), each, "refusal")
         for each in await checker.advice()
     ]
     # Without these, users only have to type the server's name. Wrong ones send their apps elsewhere.
-    problems += [
-        _record_text(f"{each.type} {each.name}", each.status)
-        for each in await checker.check_calendar_records(url)
-        if each.status == "wrong"
-    ]
+    faulty += [x for x in await checker.check_calendar_records(url) if x.status == "wrong"]
     advice = tr("`penncloud mail dns --domain {domain}` shows the records to add", domain=domain)
     findings += [
         Finding(
@@ -185,17 +160,11 @@ async def check_records(
         for each in await checker.check_mta_sts(cluster, url)
         if each.type == "TXT" and each.status == "wrong"
     ]
-    if problems:
+    if faulty:
+        records = Listed.of((_record_text(f"{x.type} {x.name}", x.status) for x in faulty), ", ")
+        text = tr("DNS records: {records}", records=records)
         advice = tr(
             "{advice}. Name servers can remember earlier ones for some hours", advice=advice
         )
-        findings.append(
-            Finding(
-                "warn",
-                domain,
-                tr("DNS records: {records}", records=Listed.of(problems, ", ")),
-                advice,
-                "records",
-            )
-        )
+        findings.append(Finding("warn", domain, text, advice, "records"))
     return findings or [Finding("ok", domain, tr("has the DNS records for mail"))]

@@ -27,6 +27,8 @@ CERTIFICATE_WARN_S: Final = 21 * 86400.0
 _CERTIFICATE_BAD_S: Final = 3 * 86400.0
 _OPEN_FILES_WARN: Final = 0.8
 
+_CLOCKS: Final = trc("what is checked", "clocks")
+_VERSIONS: Final = trc("what is checked", "versions")
 UNREACHABLE_ADVICE: Final = tr(
     "check that the server is running and that no firewall blocks the port"
 )
@@ -87,33 +89,24 @@ def _check_clocks(reports: Sequence[ServerReport]) -> Finding:
     if offset_s < _CLOCK_WARN_S:
         return Finding(
             "ok",
-            trc("what is checked", "clocks"),
+            _CLOCKS,
             tr("within {seconds} s of this host", seconds=Number(max(offset_s, 0.1), 1)),
         )
     level: Level = "bad" if offset_s >= _CLOCK_BAD_S else "warn"
     seconds = Listed.of(("+" if worst.clock_offset_s > 0 else "-", Number(offset_s, 1)), "")
     text = tr("{server} differs from this host by {seconds} s", server=worst.id, seconds=seconds)
-    return Finding(
-        level,
-        trc("what is checked", "clocks"),
-        text,
-        tr("run an NTP client on every host (apt install chrony)"),
-    )
+    return Finding(level, _CLOCKS, text, tr("run an NTP client on every host (apt install chrony)"))
 
 
 def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Finding:
     different = [report for report in reports if report.version != own_version]
     if not different:
-        return Finding(
-            "ok",
-            trc("what is checked", "versions"),
-            tr("{version} on all servers", version=own_version),
-        )
+        return Finding("ok", _VERSIONS, tr("{version} on all servers", version=own_version))
     text = ", ".join(f"{report.id}: {report.version or 'unknown'}" for report in different)
     advice = tr("upgrade all hosts, one after the other")
     return Finding(
         "warn",
-        trc("what is checked", "versions"),
+        _VERSIONS,
         tr("{text}; this host: {version}", text=text, version=own_version),
         advice,
     )

@@ -141,16 +141,12 @@ class Replica:
     async def append(self, changes: list[Change], operations: Sequence[SubOperation] = ()) -> None:
         """Store changes that `text` has already. Raises Conflict."""
         self._early |= {each.update: inserting_client(each.update) for each in changes}
-        entry = LAST.add(1), LOG.append(changes, LAST)
+        writes = LAST.add(1), LOG.append(changes, LAST), *operations
         try:
-            result = await self.row.mutate(
-                [HEAD.if_version(self.head_version), *entry, *operations]
-            )
+            result = await self.row.mutate([HEAD.if_version(self.head_version), *writes])
         except Conflict:
             await self.catch_up()  # Each save changes the head.
-            result = await self.row.mutate(
-                [HEAD.if_version(self.head_version), *entry, *operations]
-            )
+            result = await self.row.mutate([HEAD.if_version(self.head_version), *writes])
         self.appended_version = result.version
         if result.sums[0] == self.position + 1:
             self._early.clear()
