@@ -14,9 +14,9 @@ from penncloud.cli._command import actor, add_command, add_group, add_json_optio
 from penncloud.services.base.notifications import Level, MissedMail
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import local_text
+from penncloud.services.notifications.administration import public_list, public_settings
 from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
-from penncloud.services.notifications.public_forms import public_list, public_settings
 
 
 def add_to(commands: Any) -> None:

@@ -31,7 +31,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account, get_account
 from penncloud.services.identity.passwords import password_warning
 from penncloud.services.identity.profiles import ProfileChange
-from penncloud.services.joining.user_list import users_as_csv
+from penncloud.services.joining.imports import users_as_csv
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.services.previews.renderer import Renderer
 

@@ -1,8 +1,8 @@
 """How people get an account and its password. `JoiningFeature` builds the services.
 
 - `sign_ups`: visitors create their own accounts.
-- `imports`: administrators invite a list. `people_lists` reads it, with `people_columns` and `standing`;
-  `plans` compares it with the accounts and earlier invitations. `user_list` writes such a list.
+- `imports`: administrators invite a list. `people_lists` reads it, with `people_columns`;
+  `plans` compares it with the accounts and earlier invitations.
 - `recovery`: links for a first or a forgotten password.
 - `first_steps`: the checklists of new users and administrators.
 """

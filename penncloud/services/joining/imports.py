@@ -6,7 +6,8 @@ crash, the same list completes the import; at worst, somebody gets a second mail
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from datetime import datetime
 from typing import Final
 
 import msgspec
@@ -18,12 +19,18 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
-from penncloud.services.identity.administration import reset_link
+from penncloud.services.identity.administration import UserDetails, reset_link
 from penncloud.services.identity.invitations import VALID_S
+from penncloud.services.joining.people_columns import Standing
 from penncloud.services.joining.people_lists import BadList, read_people
 from penncloud.services.joining.plans import ImportedPerson, InvitedAddresses, Planner
-from penncloud.services.joining.standing import Standing
 from penncloud.services.mail.feature import MailFeature
+
+_USERS_AT_ONCE: Final = 200
+_HEADER: Final = (
+    *("username", "name", "email", "groups", "state", "administrator"),
+    *("created (UTC)", "last login (UTC)", "used bytes", "limit bytes"),
+)
 
 # So many changes take about 40 seconds, and the load balancer waits 120. The links in a lost response cannot
 # be shown again.
@@ -213,3 +220,35 @@ async def _for_each(
     for each in people:
         await pool.start(attempt, each)
     await pool.finish()
+
+
+async def users_as_csv(common: Common) -> AsyncGenerator[bytes, None]:
+    """Yield a table of all users in pieces. Importing it again changes nothing.
+
+    `email` is the recovery address. Raises Unavailable.
+    """
+    names = await common.accounts.find_names("", _USERS_AT_ONCE)
+    yield write_rows([_HEADER])
+    while names:
+        yield write_rows(map(_row, await common.user_admin.users(names)), is_start=False)
+        names = await common.accounts.find_names("", _USERS_AT_ONCE, names[-1])
+
+
+def _row(details: UserDetails) -> tuple[object, ...]:
+    user = details.public
+    return (
+        user.name,
+        user.full_name,
+        details.account.recovery_address,
+        ", ".join(user.groups),
+        "disabled" if not user.enabled else "invited" if user.invited else "active",
+        "yes" if user.administrator else "no",
+        _time(user.created),
+        _time(user.last_login),
+        user.storage.used_bytes,
+        user.storage.limit_bytes or "",
+    )
+
+
+def _time(time: datetime | None) -> str:
+    return f"{time:%Y-%m-%d %H:%M:%S}" if time else ""

@@ -19,8 +19,13 @@ from penncloud.services.formats.headed_tables import HeadedTable, TableRow, find
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.user_names import plain_signs, user_name
-from penncloud.services.joining.people_columns import column_kinds, count_headings, plain_heading
-from penncloud.services.joining.standing import Standing, read_standing
+from penncloud.services.joining.people_columns import (
+    Standing,
+    column_kinds,
+    count_headings,
+    plain_heading,
+    read_standing,
+)
 from penncloud.services.mail.message.typed_addresses import MAX_TYPED_BYTES, read_typed
 
 MAX_PEOPLE: Final = 5000

@@ -27,8 +27,8 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import BadProfile, check_full_name
 from penncloud.services.identity.user_names import user_name
+from penncloud.services.joining.people_columns import Standing
 from penncloud.services.joining.people_lists import Listed, PeopleList, as_name
-from penncloud.services.joining.standing import Standing
 from penncloud.store.table import Table
 
 INVITED_ADDRESSES: Final = RowKind(

@@ -1,18 +1,64 @@
-"""What administrators do with the notifications of a user. Each use has an entry in the audit log."""
+"""Notifications and their settings for commands and the API."""
 
 from __future__ import annotations
 
+from datetime import datetime
+
+import msgspec
 from attrs import frozen
 
-from penncloud.services.base.notifications import News, Settings
+from penncloud.services.base.notifications import Level, MissedMail, News, Settings
 from penncloud.services.common import Common
+from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.notifications.choices import Choices, SettingsChange
 
 
+class NewThing(msgspec.Struct, frozen=True):
+    """A notification. `url` is the path of its page; `actor` is the user who has caused it, or empty."""
+
+    key: str
+    kind: str
+    title: str
+    text: str
+    url: str
+    actor: str
+    time: datetime
+
+
+class NotificationList(msgspec.Struct, frozen=True):
+    """All notifications. `counts` has the numbers of the navigation bar; that of mail is all unread mail."""
+
+    notifications: list[NewThing]
+    counts: dict[str, int]
+
+
+class NotificationSettings(msgspec.Struct, frozen=True):
+    """`levels` has every kind. Quiet hours are times such as 22:00 in the zone of the profile, or empty."""
+
+    levels: dict[str, Level]
+    quiet_from: str
+    quiet_until: str
+    missed_mail: MissedMail
+
+
+def public_list(news: News) -> NotificationList:
+    things = [
+        NewThing(x.key, x.kind, x.title, x.text, x.url, x.actor, utc_time(x.time))
+        for x in news.notifications
+    ]
+    return NotificationList(things, dict(news.counts))
+
+
+def public_settings(settings: Settings) -> NotificationSettings:
+    return NotificationSettings(
+        settings.levels, settings.quiet_from, settings.quiet_until, settings.missed_mail
+    )
+
+
 @frozen
 class NotificationAdministration:
-    """The methods raise NoSuchAccount and Unavailable."""
+    """What administrators do for a user, with audit entries. Methods raise NoSuchAccount and Unavailable."""
 
     _common: Common
     _choices: Choices

@@ -16,7 +16,7 @@ from penncloud.services.identity.passwords import (
     password_warning,
 )
 from penncloud.services.identity.profiles import BadProfile
-from penncloud.services.joining.user_list import users_as_csv
+from penncloud.services.joining.imports import users_as_csv
 from penncloud.web.admin._layout import CSV, AdminPages
 from penncloud.web.core.application import see_other, send_download
 from penncloud.web.core.errors import WebError, sentence

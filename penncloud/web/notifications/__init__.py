@@ -6,14 +6,14 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, UnsetType
 
-from penncloud.services.notifications.choices import BadSettings, SettingsChange
-from penncloud.services.notifications.feature import NotificationsFeature
-from penncloud.services.notifications.public_forms import (
+from penncloud.services.notifications.administration import (
     NotificationList,
     NotificationSettings,
     public_list,
     public_settings,
 )
+from penncloud.services.notifications.choices import BadSettings, SettingsChange
+from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
