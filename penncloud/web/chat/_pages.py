@@ -1,4 +1,4 @@
-"""What the routes and endpoints of a channel share: opening it, and the statuses of their errors."""
+"""Opens a channel for routes and endpoints, and declares the statuses of their errors."""
 
 from __future__ import annotations
 

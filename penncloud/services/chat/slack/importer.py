@@ -15,7 +15,6 @@ from attrs import evolve, frozen
 
 from penncloud.platform.i18n import trc
 from penncloud.services.base.rights import NotAllowed
-from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import BadChannel
 from penncloud.services.chat.slack.export import (
@@ -30,7 +29,7 @@ from penncloud.services.chat.slack.people import FindInvited, match_people
 from penncloud.services.chat.slack.posts import Post, PostReader
 from penncloud.services.chat.slack.records import EarlierImports
 from penncloud.services.chat.slack.references import References, links_in
-from penncloud.services.chat.slack.targets import Target, Targets
+from penncloud.services.chat.slack.targets import Chat, Target, Targets
 from penncloud.services.chat.slack.uploads import MakePreview, Uploads
 from penncloud.services.chat.slack.writer import BATCH_POSTS, Counts, Writer
 from penncloud.services.common import Common
@@ -71,7 +70,7 @@ class Importer:
     def __init__(
         self,
         common: Common,
-        chat: ChatFeature,
+        chat: Chat,
         export: Export,
         observer: Observer,
         *,

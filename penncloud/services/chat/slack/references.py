@@ -13,12 +13,7 @@ from typing import Final
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.chat.slack.content import Json, files_of, object_at, objects_at, text_at
-from penncloud.services.chat.slack.export import (
-    MAX_LISTED,
-    Export,
-    microseconds,
-    readable_items,
-)
+from penncloud.services.chat.slack.export import MAX_LISTED, Export, microseconds, readable_items
 from penncloud.services.chat.slack.lines import Span
 from penncloud.services.chat.slack.mrkdwn import PERMALINK, Reference, reference, unescape
 from penncloud.services.chat.slack.payloads import shown_name

@@ -12,7 +12,7 @@ import unicodedata
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
-from typing import Final
+from typing import Final, Protocol
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -23,8 +23,9 @@ from penncloud.services.chat.access import find_access, unchecked_access
 from penncloud.services.chat.channels.channels import (
     MAX_NAME_CHARACTERS,
     MAX_TOPIC_CHARACTERS,
+    Channels,
 )
-from penncloud.services.chat.feature import ChatFeature
+from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.model import (
     BY_NAME,
     DIRECTORY,
@@ -35,6 +36,7 @@ from penncloud.services.chat.model import (
     by_people,
     channel_row,
 )
+from penncloud.services.chat.posting.attachments import Attachments
 from penncloud.services.chat.slack.export import Conversation
 from penncloud.services.chat.slack.lines import write_spans
 from penncloud.services.chat.slack.mrkdwn import PERMALINK, Names, read_spans
@@ -67,8 +69,16 @@ class Target:
         return not self.channel.is_direct and bool(PERMALINK.search(self.conversation.topic))
 
 
+class Chat(Protocol):
+    """The parts of `ChatFeature` that an import uses. The feature itself imports this package."""
+
+    attachments: Attachments
+    channels: Channels
+    lists: Lists
+
+
 class Targets:
-    def __init__(self, common: Common, chat: ChatFeature, names: Names) -> None:
+    def __init__(self, common: Common, chat: Chat, names: Names) -> None:
         self._table = common.table
         self._directory = DIRECTORY.open(common.table)
         self._now = common.environment.now
