@@ -68,7 +68,7 @@ class ReadOnlyLocks(PennCloudError):
     """The user may see the locks, but not change them."""
 
 
-@frozen
+@frozen(eq=False)
 class Locks:
     """The locks on the files of one owner, as a user sees them. Every method raises Unavailable.
 

@@ -59,7 +59,7 @@ async def as_json(messages: AsyncIterator[tuple[Channel, Message]]) -> AsyncIter
     yield b"\n]\n"
 
 
-@frozen
+@frozen(eq=False)
 class Authorship:
     _table: Table
     _channels: Channels

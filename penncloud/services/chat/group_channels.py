@@ -37,7 +37,7 @@ _LISTED: Final = CHANNEL_ROWS.column(
 )
 
 
-@frozen
+@frozen(eq=False)
 class GroupChannels:
     """The methods raise Unavailable."""
 

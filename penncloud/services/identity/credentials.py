@@ -101,5 +101,5 @@ REVOKING: Final = USER_ROWS.column(
 
 
 def hash_token(token: str) -> str:
-    """Return what is stored of a random token. Nobody can guess one, so a SHA-256 is enough."""
+    """Return the hash to store. A random token cannot be guessed, so a SHA-256 is enough."""
     return hashlib.sha256(token.encode()).hexdigest()

@@ -25,7 +25,7 @@ from itertools import compress
 from typing import Any, Final, TypeVar
 
 import msgspec
-from attrs import evolve, frozen
+from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -191,7 +191,7 @@ class Access:
         )
 
 
-@frozen
+@frozen(eq=False)
 class Grants:
     """All grants. `feature` is the name of one. Every method raises Unavailable.
 
@@ -210,7 +210,7 @@ class Grants:
 
     def through(self, table: Table) -> Grants:
         """Return the same grants, which are read and changed through a view of the table."""
-        return evolve(self, table=table)
+        return Grants(table, self._environment, self._accounts, self._groups, self._features)
 
     def cells_of_right(
         self, feature: str, item: str, user: str

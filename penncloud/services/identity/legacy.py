@@ -29,7 +29,7 @@ class UnindexedRights:
                 await self._grants.add_to_index(feature, grant)
 
     async def revoke(self, user: str) -> None:
-        """Until the migration is done, search all accounts for the grants to a user, and end them."""
+        """Search all accounts for grants to a user, and end them. After the migration, do nothing."""
         if await self._migrations.is_done(INDEX_MEMBERSHIPS):
             return
         for feature in self._feature_names():

@@ -55,7 +55,7 @@ class _ClientData(msgspec.Struct):
     challenge: str
 
 
-@frozen
+@frozen(eq=False)
 class Passkeys:
     """Creates passkeys and logs in with them. Every method raises Unavailable."""
 

@@ -76,7 +76,7 @@ _FACTORS: Final = USER_ROWS.column(
 )
 
 
-@frozen
+@frozen(eq=False)
 class TwoFactor:
     """Second factors and trusted devices of all accounts. Every method raises Unavailable.
 
