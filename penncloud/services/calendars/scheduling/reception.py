@@ -81,7 +81,7 @@ Trust = Literal["local", "proven", "unproven", "confirmed"]
 
 @frozen
 class Origin:
-    """How a message has arrived.
+    """The sender of a message, and the trust in it.
 
     sender: the address in the From of its mail. is_named: see `apply_request`.
     former: the address of an organizer of this cloud from whom that of the message takes over.
