@@ -193,7 +193,7 @@ class Health:
 
 
 class Setup(ClusterSetup):
-    """How far the cloud is set up, for the checklist of a new administrator."""
+    """Reports the progress of the setup, for the checklist of a new administrator."""
 
     def __init__(self, common: Common, health: Health) -> None:
         self._common = common
