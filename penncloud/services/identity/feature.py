@@ -143,9 +143,10 @@ class IdentityFeature(Feature):
             await self._groups.delete(owner)
         # Members' mounts are found through the grants to their group.
         await self._groups.follow(owner)
-        if not is_group:
-            await self._unindexed.revoke(owner)
-        await self._grants.delete(owner)
+        if is_group:
+            await self._grants.delete(owner)
+        else:
+            await self._unindexed.delete_grants(owner)
         await self._accounts.delete(owner)
         await self._people.follow(owner)
 

@@ -28,9 +28,12 @@ class UnindexedRights:
             for grant in await self._grants.given(feature, owner):
                 await self._grants.add_to_index(feature, grant)
 
-    async def revoke(self, user: str) -> None:
-        """Search all accounts for grants to a user, and end them. After the migration, do nothing."""
-        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
+    async def delete_grants(self, user: str) -> None:
+        """Call `Grants.delete` for a user. Before the migration, also search all accounts for grants."""
+        # Asked first, because the migration can write an index cell after the deletion has looked for it.
+        is_indexed = await self._migrations.is_done(INDEX_MEMBERSHIPS)
+        await self._grants.delete(user)
+        if is_indexed:
             return
         for feature in self._feature_names():
             async for owner in self._accounts.names():

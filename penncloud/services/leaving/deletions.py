@@ -459,7 +459,8 @@ class Deletions:
         """Unlock an owner who stays, and request the jobs, which may have dropped work during the lock."""
         await self._accounts.unlock(name)
         if await find_owner(self._table, name):
-            await self._jobs.schedule_owner(name)
+            for kind in self._jobs.owner_kinds:
+                await self._jobs.schedule(kind, name)
 
     async def _pass_stage(self, deletion: Deletion) -> None:
         name, heir, features = deletion.name, deletion.heir, self._common.features
