@@ -43,8 +43,8 @@ We meet in the garden on the last Friday of June.
 - [ ] Send the invitations
 """
 _NEWCOMERS: Final = """name,email,groups
-Mary Somerville,mary@example.org,"lab, board"
-Alan Turing,alan@example.org,lab
+Mary Somerville,mary@mail.example,"lab, board"
+Alan Turing,alan@mail.example,lab
 """
 # So that the pages load quickly.
 _MAX_PICTURE_BYTES: Final = 200 * 1024
@@ -293,7 +293,8 @@ def main() -> None:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-")))
         name_server = Bind(SimpleNamespace(mktemp=lambda: root / "dns", addCleanup=stack.callback))
         resolver = f"--set=smtp.resolver={name_server.provider.server}"
-        cluster = VisitedCluster(str(root / "data"), ("--demo", f"--domain={_DOMAIN}", resolver))
+        names = f"--domain={_DOMAIN}", f'--set=http.host_names=["{_DOMAIN}"]'
+        cluster = VisitedCluster(str(root / "data"), ("--demo", *names, resolver))
         stack.callback(cluster.kill_all)
         cluster.start()
         # Otherwise, a banner asks to change the default password.

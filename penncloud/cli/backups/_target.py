@@ -17,11 +17,22 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.typed_text import decode_typed
 from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
+from penncloud.services.backups.storage.files import Directory, Files
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.backups.storage.targets import open_target
 
 TARGET_HELP: Final = "a directory, or s3://BUCKET/PREFIX?region=NAME&endpoint=URL"
 _MAX_KEY_FILE_BYTES: Final = 8192
+
+
+def open_target(target: str, credentials: tuple[str, str] | None = None) -> Files:
+    """Return the files of a directory or bucket. Raises ConfigurationError."""
+    address = parse_target(target)
+    if not is_bucket(address):
+        return Directory(Path(address).expanduser())
+    # Only buckets need botocore, which takes long to import.
+    from penncloud.services.backups.storage.bucket import BucketFiles
+
+    return BucketFiles(address, credentials)
 
 
 def add_target_options(parser: argparse.ArgumentParser, key_help: str) -> None:

@@ -19,6 +19,7 @@ from penncloud.cli.backups._target import (
     create_key_file,
     is_new_key_file,
     open_repository,
+    open_target,
     read_key,
 )
 from penncloud.platform.environment import Environment
@@ -28,7 +29,6 @@ from penncloud.services.backups.storage.contents import describe_gaps, verify_ba
 from penncloud.services.backups.storage.files import BackupDamaged, Files
 from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import NoSuchBackup, Repository
-from penncloud.services.backups.storage.targets import open_target
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.formats.times import utc_time
 from penncloud.store.client.connect import started

@@ -21,6 +21,7 @@ from penncloud.cli.backups._target import (
     add_target_options,
     create_key_file,
     is_new_key_file,
+    open_target,
     plan_target,
     read_key,
 )
@@ -36,7 +37,6 @@ from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, StoredPlan
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.backups.storage.targets import open_target
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.store.client.connect import StoreTable
 

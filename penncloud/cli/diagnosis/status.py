@@ -14,7 +14,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.releases import Release
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.cluster.floating_address import read_placement
-from penncloud.services.health.releases import read_releases
+from penncloud.services.health.reports import read_releases
 from penncloud.store.client.directory import (
     ClusterView,
     NodeInfo,

@@ -33,7 +33,7 @@ from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.services.common import Common
-from penncloud.services.health.releases import read_releases
+from penncloud.services.health.reports import read_releases
 from penncloud.store.client.connect import started
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.table import Unavailable

@@ -41,8 +41,7 @@ from penncloud.services.health import (
     server_findings,
 )
 from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
-from penncloud.services.health.releases import machine_releases
-from penncloud.services.health.reports import ServerReport, read_reports
+from penncloud.services.health.reports import ServerReport, machine_releases, read_reports
 from penncloud.services.mail.authentication.dns_records import RecordChecker
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.client.directory import ClusterView, NodeInfo

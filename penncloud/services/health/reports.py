@@ -1,8 +1,8 @@
-"""Reads the metrics and the readiness of servers at their metrics ports."""
+"""Reads the metrics and the readiness of servers at their metrics ports, and tells their releases."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -17,11 +17,17 @@ from zope.interface import implementer
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.releases import Release, date_of
 from penncloud.rpc.endpoints import address_text, internal_endpoint
 from penncloud.services.base.concurrency import gather
 from penncloud.store.client.directory import NodeInfo
+from penncloud.store.coordinator.machines import Machine, by_machine
 
 TIMEOUT_S: Final = 5.0
+
+_METRIC: Final = "penncloud_release_seconds"
+# A firewall may drop the connections to metrics ports.
+_PATIENCE_S: Final = 2.0
 
 
 class ServerReport(msgspec.Struct, frozen=True):
@@ -133,3 +139,32 @@ async def _read(environment: Environment, node: NodeInfo) -> ServerReport:
         clock_offset_s=time - min(max(time, began), ended),
         samples=samples,
     )
+
+
+def machine_releases(
+    nodes: Sequence[NodeInfo], reports: Mapping[str, ServerReport]
+) -> dict[str, Release]:
+    """Return the oldest release on each machine that has reported one. `reports` are by server id."""
+    found = {}
+    for machine in by_machine(nodes):
+        own = [_release(reports[node.id]) for node in machine.nodes if node.id in reports]
+        if known := [each for each in own if each.version]:
+            found[machine.name] = min(known, key=lambda each: each.date)
+    return found
+
+
+def _release(report: ServerReport) -> Release:
+    date = report.highest(_METRIC) or date_of(report.version)
+    return Release(report.version, report.info(_METRIC).get("build", ""), date)
+
+
+async def read_releases(environment: Environment, nodes: Sequence[NodeInfo]) -> dict[str, Release]:
+    """Ask one server of each machine. Machines that do not answer soon are left out."""
+
+    async def ask(machine: Machine) -> list[ServerReport]:
+        live = [node for node in machine.nodes if node.state == "live" and node.metrics_port]
+        reading = Deferred.fromCoroutine(read_reports(environment, live[:1]))
+        return await reading.addTimeout(_PATIENCE_S, environment.reactor, lambda *_: [])
+
+    answers = await gather(map(ask, by_machine(nodes)))
+    return machine_releases(nodes, {each.id: each for answer in answers for each in answer})

@@ -8,8 +8,7 @@ from twisted.internet import reactor
 from penncloud.cli.diagnosis.status import as_document, as_text
 from penncloud.platform.releases import DATES, Release, date_of
 from penncloud.platform.resources import version
-from penncloud.services.health.releases import machine_releases, read_releases
-from penncloud.services.health.reports import ServerReport
+from penncloud.services.health.reports import ServerReport, machine_releases, read_releases
 from tests.processes.cluster import ROOT
 from tests.web.admin.test_overview import OverviewCase, text_of
 

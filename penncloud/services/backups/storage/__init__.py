@@ -4,7 +4,6 @@
 - `layers`: the cells of a tablet, as changes that backups share
 - `files`: the files of a target, and a directory as a target
 - `bucket`: an S3 bucket as a target
-- `targets`: opens one of these two
 - `encryption`: encrypts the files of a target
 - `contents`: check that a backup has the contents of all files and mails
 - `create`: write a backup
