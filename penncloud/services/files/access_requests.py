@@ -60,7 +60,7 @@ class AccessRequests:
         if found is None or found[1].owner:
             return
         folder, entry = found
-        if shared := await self._shared_with(user, address.owner, [*dict(folder.path), entry.id]):
+        if shared := await self._shared_with(user, address.owner, [*folder.ids, entry.id]):
             await unmount(self._files.as_owner(user), shared)
             await self._files.shares(address.owner).mount_for_member(shared, user)
             return
@@ -98,7 +98,7 @@ class AccessRequests:
         if account is None or account.disabled or user not in await self._sharers(owner):
             return None
         found = await if_exists(self._files.tree(owner).find_id(entry_id))
-        if found is None or await self._shared_with(asker, owner, [*dict(found[0].path), entry_id]):
+        if found is None or await self._shared_with(asker, owner, [*found[0].ids, entry_id]):
             return None
         return replace(request, text=found[1].name)
 

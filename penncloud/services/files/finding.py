@@ -241,7 +241,7 @@ class _Search:
             found = await read_entries(tree, [Location(folder.id, "folder", n) for n in names])
             for entry in filter(None, found):
                 self._offer(folder, entry)
-            return [_inside(folder, entry) for entry in found if entry]
+            return [folder.subfolder(entry) for entry in found if entry]
 
         pending = list((await self._locator.folders(self._tops)).values())
         while pending:
@@ -263,7 +263,7 @@ class _Search:
                 for entry in page.entries:
                     self._offer(folder, entry)
                     if entry.is_folder and not entry.owner and entry.id not in tops:
-                        pending.append((_inside(folder, entry), None))
+                        pending.append((folder.subfolder(entry), None))
                 await self._pace.step()
             if pending:
                 yield sum(_ENTRIES_PER_REQUEST + len(page.entries) for page in pages)
@@ -278,15 +278,11 @@ class _Search:
     def _seen_paths(self, folder: Folder) -> list[tuple[Place[Read], Path]]:
         """Return where the user sees a folder. It can be in a shared folder, and be shared itself."""
         found = []
-        for depth, folder_id in enumerate((ROOT, *(each for each, _ in folder.path))):
+        for depth, folder_id in enumerate((ROOT, *folder.ids)):
             if folder_id in self._tops:
                 place, path = self._tops[folder_id]
                 found.append((place, (*path, *folder.names[depth:])))
         return found
-
-
-def _inside(parent: Folder, subfolder: Entry) -> Folder:
-    return Folder(subfolder.id, (*parent.path, (subfolder.id, subfolder.name)))
 
 
 def _take(pending: list[_T]) -> list[_T]:

@@ -6,10 +6,10 @@ import hmac
 from typing import Final
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
-from penncloud.services.base.throttle import Limit, Throttle
+from penncloud.services.base.throttle import Limit
+from penncloud.services.common import Common
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.links import Link, NoSuchLink
-from penncloud.services.identity.passwords import Passwords
 
 # Wrong passwords for one link from one address.
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
@@ -17,12 +17,12 @@ _MAX_REMEMBERED: Final = 1000
 
 
 class LinkPasswords:
-    """Programs send the password with each request, so correct ones are remembered under a random `key`."""
+    """Programs send the password with each request, so correct ones are remembered under a random key."""
 
-    def __init__(self, throttle: Throttle, passwords: Passwords, key: bytes) -> None:
-        self._throttle = throttle
-        self._passwords = passwords
-        self._key = key
+    def __init__(self, common: Common) -> None:
+        self._throttle = common.throttle
+        self._passwords = common.accounts.passwords
+        self._key = common.environment.entropy(32)
         self._correct: Cache[bytes, bool] = Cache("link_passwords", _MAX_REMEMBERED * ENTRY_BYTES)
 
     async def verify(self, link: Link, password: str, address: str) -> bool:

@@ -10,7 +10,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import TaskPool, both
+from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.common import Common
 from penncloud.services.files.access_requests import REQUESTS, AccessRequests
@@ -21,7 +21,6 @@ from penncloud.services.files.documents.comments.notifications import (
 )
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Entry
-from penncloud.services.files.tree.lookups import Locator
 
 # A share has a mail of its own.
 SHARES: Final = Kind("share", tr("Files and folders shared with you"), is_mailed=False)
@@ -70,14 +69,9 @@ class FileNotifications(Source):
             return []
         newest = {each.key.split("/")[1]: each for each in stored}
         places = self._files.home(user).places
-        mounts = await places.own.mounts_among(newest)
-        shared, locations = await both(
-            places.read_shared(mounts), Locator(places.own).locations(mounts)
-        )
         found = []
-        for entry_id, (_, entry) in shared.items():
-            if location := locations.get(entry_id):
-                url = "/files/" + quote(location.name, safe="")
-                url += "" if entry.is_folder else "?preview=1"
-                found.append(replace(newest[entry_id], text=location.name, url=url))
+        for place, entry in await places.mounted(await places.own.mounts_among(newest)):
+            url = "/files/" + quote(entry.name, safe="")
+            url += "" if entry.is_folder else "?preview=1"
+            found.append(replace(newest[place.shared], text=entry.name, url=url))
         return found

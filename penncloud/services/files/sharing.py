@@ -323,19 +323,6 @@ class Sharing:
                     await self._send_notices(user, recipients, stored, terms[name])
                 told.update(recipients)
 
-    async def share_with_one(
-        self,
-        user: str,
-        entry: Entry,
-        name: str,
-        *,
-        can_edit: bool,
-        last_day: date | UnsetType | None = UNSET,
-        options: Options = UNCHANGED,
-    ) -> Given[Share]:
-        await self.share(user, entry, [name], can_edit=can_edit, last_day=last_day, options=options)
-        return await self.find_share(user, id_of_share(entry, name))
-
     async def delete_share(self, user: str, share_id: str) -> None:
         """End a share. Raises NoSuchShare."""
         given = await self.find_share(user, share_id)

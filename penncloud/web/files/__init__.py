@@ -1,9 +1,7 @@
 """Files in the browser.
 
 - `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
-- `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access
-- `_requests.py`: asking for access, and answering that
-- `_picker.py`: the dialog in which other pages let the user choose files
+- `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access, and asking for access
 - `_actions.py`: the actions at `/file/...`
 - `_previews.py`: thumbnails and the viewer
 - `documents`: the editor in which people write together
@@ -15,7 +13,7 @@
 - `_shared_by_me.py`: the list of a user's shares and links
 - `_teams_api.py`: activity and team folders in the JSON API
 - `_zip.py`: downloads of folders and selections
-- `_trash.py`, `_search.py`: the pages "Trash", "Recent", "Starred" and search results
+- `_trash.py`, `_search.py`: the pages "Trash", "Recent", "Starred", search results, and the file picker
 - `_details.py`: details of a file or folder, its versions or activity, and the page "Storage"
 """
 
@@ -32,20 +30,24 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
-from penncloud.web.files._addresses import Addresses
+from penncloud.web.files._addresses import Addresses, RequestPages
 from penncloud.web.files._api import api
 from penncloud.web.files._details import ActivityPage, Details
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, with_error_responses
+from penncloud.web.files._entries import (
+    describe,
+    has_thumbnail,
+    icon,
+    name_warning,
+    url_of,
+    with_error_responses,
+)
 from penncloud.web.files._folders import FolderPages
 from penncloud.web.files._live import ShareTopic
-from penncloud.web.files._name_warnings import name_warning
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._office import ViewedContent
-from penncloud.web.files._picker import FilePicker
 from penncloud.web.files._previews import picture_response, viewer_page
-from penncloud.web.files._requests import RequestPages
-from penncloud.web.files._search import SearchPages, Stars
+from penncloud.web.files._search import FilePicker, SearchPages, Stars
 from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
 from penncloud.web.files._teams_api import api as teams_api

@@ -18,15 +18,16 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import Arguments, read_arguments
 from penncloud.web.files._entries import (
     FilePages,
+    NameWarning,
     breadcrumbs,
     describe,
     describe_error,
+    name_warning,
     path_text,
     upload_id,
     url_of,
 )
 from penncloud.web.files._folders import PAGE_ENTRIES
-from penncloud.web.files._name_warnings import NameWarning, name_warning
 
 # Deleted entries that can be restored with "Undo" on a page without scripts. Their ids are in its address.
 _MAX_UNDONE: Final = 50
@@ -141,7 +142,7 @@ class Actions(FilePages):
             query = urlencode({"folder": arguments.folder, "name": arguments.items[0].name})
             return see_other(request, f"/file/share?{query}")
         chosen = {item.name for item in arguments.items}
-        above = (ROOT, *(each for each, _ in folder.path))
+        above = (ROOT, *folder.ids)
         targets = [
             {"id": each, "path": path_text(folder.names[:depth])}
             for depth, each in enumerate(above[:-1])

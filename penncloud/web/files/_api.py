@@ -14,7 +14,7 @@ from penncloud.services.files.shares.links import Link as StoredLink
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.shares.shares import NoSuchShare
-from penncloud.services.files.sharing import Given
+from penncloud.services.files.sharing import Given, id_of_share
 from penncloud.services.files.tree.entries import BadName, Entry, FilesError, NoSuchEntry
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.passwords import MAX_BYTES
@@ -116,14 +116,15 @@ async def create_share(call: Call, body: NewShare) -> Share:
     """Share a file or folder, or change the right of its recipient. A new recipient gets a mail."""
     entry, recipient = await _entry(call, body.path), call.name(body.recipient)
     sharing = call.cloud.sharing
-    given = await sharing.share_with_one(
+    await sharing.share(
         call.user,
         entry,
-        recipient,
+        [recipient],
         can_edit=body.can_edit,
         last_day=body.last_day,
         options=Options(hides_download=body.hide_download, note=body.note),
     )
+    given = await sharing.find_share(call.user, id_of_share(entry, recipient))
     return public_share(*await sharing.locate([given]))
 
 

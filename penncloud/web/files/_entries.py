@@ -1,12 +1,16 @@
-"""Files and folders in pages and JSON: addresses, media types, and errors of the files service."""
+"""Files and folders in pages and JSON: addresses, media types, errors and warnings."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import wraps
+from itertools import groupby
 from typing import Any, Final
 from urllib.parse import quote, urlencode
+
+from attrs import frozen
 
 from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
@@ -24,11 +28,14 @@ from penncloud.services.files.tree.entries import (
     FilesError,
     Folder,
     IntoItself,
+    Item,
     NameTaken,
     NoSuchEntry,
     TooDeep,
 )
+from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.formats.media_types import media_type
+from penncloud.store.table import Unavailable
 from penncloud.web.core.application import json_response
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
@@ -287,3 +294,41 @@ def with_error_responses(function: _Route) -> _Route:
             return json_response(request, describe_error(error))
 
     return respond
+
+
+# Warnings
+
+
+@frozen
+class NameWarning:
+    """The warning of pages that have put `photos` beside `Photos`. Without a `text`, there is none.
+
+    Scripts get it as `warning` in the answer. A plain form leads to a page whose address names the entry.
+    """
+
+    text: str = ""
+    _query: str = ""
+
+    @property
+    def as_json(self) -> dict[str, str]:
+        return {"warning": translate(self.text)} if self.text else {}
+
+    def added_to(self, url: str) -> str:
+        """Return the address at which `requested_warning` finds it."""
+        return f"{url}{'&' if '?' in url else '?'}{self._query}" if self.text else url
+
+
+async def name_warning(home: Home, entries: Sequence[Entry | Item]) -> NameWarning:
+    """Return the warning for the first entry with a twin."""
+    # The change has been made, and must not be reported as failed.
+    with suppress(FilesError, Unavailable):
+        for folder_id, some in groupby(entries, lambda each: each.folder):
+            place = await home.places.place(folder_id)
+            if twins := await find_twins(place.tree, place.folder_id, [x.name for x in some]):
+                return NameWarning(twins.warning, urlencode({"twin": f"{folder_id}/{twins.name}"}))
+    return NameWarning()
+
+
+async def requested_warning(request: WebRequest, home: Home) -> str:
+    folder_id, _, name = request.query.text("twin", "").partition("/")
+    return (await name_warning(home, [Item(folder_id, name)])).text if name else ""

@@ -45,11 +45,11 @@ from penncloud.web.files._entries import (
     breadcrumbs,
     describe,
     names_of,
+    requested_warning,
     shows_hidden,
     url_of,
     wants_hidden,
 )
-from penncloud.web.files._name_warnings import requested_warning
 from penncloud.web.files._previews import requested_preview
 
 # Entries of a page. Scripts load more while the user scrolls.
@@ -266,7 +266,7 @@ async def _read_shared_ids(tree: Tree[Read]) -> frozenset[str]:
 
 def _crumbs(folder: Folder, owner: str) -> list[dict[str, str]]:
     """Return the folders from the root to this one. `page` is as in `describe`."""
-    ids = ROOT, *(each for each, _ in folder.path)
+    ids = ROOT, *folder.ids
     return [
         {
             "name": name,

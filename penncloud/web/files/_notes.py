@@ -19,7 +19,6 @@ from penncloud.services.files.home.addresses import addresses_of, parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Notes, Outcome
 from penncloud.services.files.tree.entries import (
-    BadName,
     Denied,
     FilesError,
     Folder,
@@ -35,8 +34,8 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Refusal
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import FilePages, url_of, with_error_responses
-from penncloud.web.files._name_warnings import name_warning
+from penncloud.web.files._api import NO_SUCH_FILE
+from penncloud.web.files._entries import FilePages, name_warning, url_of, with_error_responses
 from penncloud.web.files.documents import user_editor
 
 api = Endpoints("files")
@@ -44,10 +43,7 @@ api = Endpoints("files")
 # In JSON, a byte of a file can take six.
 _MAX_BODY_BYTES: Final = 6 * MAX_NOTE_BYTES + 100_000
 _FORMATTED: Final = (".md", ".markdown", ".csv", ".tsv")
-_REFUSALS: Final = (
-    Refusal(404, "no_such_file", (NoSuchEntry, BadName)),
-    Refusal(409, "not_editable", NotEditable),
-)
+_REFUSALS: Final = (NO_SUCH_FILE, Refusal(409, "not_editable", NotEditable))
 _Path = Annotated[str, Meta(min_length=1, max_length=10_000, examples=["/notes.md"])]
 
 

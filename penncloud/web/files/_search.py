@@ -1,4 +1,4 @@
-"""Pages with files of all folders: search results, recent files and starred ones."""
+"""Pages with files of all folders: search results, recent and starred files, and the file picker."""
 
 from __future__ import annotations
 
@@ -7,19 +7,23 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, highlight, parse_search
-from penncloud.services.files.home.addresses import find_ids
+from penncloud.services.files.home.addresses import address_of, find_ids
 from penncloud.services.files.home.favourites import Favourites
-from penncloud.services.files.home.searches import recent_files
+from penncloud.services.files.home.searches import recent_files, search_names
+from penncloud.services.files.home.sorting import list_sorted
+from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.word_search import search_files
 from penncloud.services.formats.collation import name_order
+from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._entries import FilePages, describe_found
 
+_MAX_SHOWN: Final = 200  # by the picker
 _PAGE_STARS: Final = 500
-
 _MAX_RESULTS: Final = 100
 _MAX_RECENT: Final = 50
 _MAX_QUERY_CHARS: Final = 255
@@ -101,3 +105,43 @@ class Stars(FilePages):
         if request.wants_page:
             return see_other(request, "/file/starred")
         return json_response(request, {"done": len(items)})
+
+
+class FilePicker(FilePages):
+    """The dialog in which users of any page choose files or a folder. js/files/picker.js loads it."""
+
+    async def show(self, request: WebRequest) -> bytes:
+        """Show a part of `folder`, or the entries below it whose names have the words of `q`."""
+        home, query = self._home(request), request.query
+        text = query.text("q", "").strip()[:_MAX_QUERY_CHARS]
+        only_folders = bool(query.text("folders", ""))
+        folder = await home.folder(query.text("folder", ROOT))
+        place, cursor = await home.places.place(folder.id), None
+        if text:
+            found = await search_names(
+                home, text, _MAX_SHOWN, with_hidden=False, folder_id=folder.id
+            )
+        else:
+            start = query.text("from", "") or None
+            listing = await list_sorted(home, folder.id, "name", cursor=start, limit=_MAX_SHOWN)
+            found, cursor = [(folder, each) for each in listing.entries], listing.cursor
+        is_cut = bool(text) and len(found) == _MAX_SHOWN
+        if only_folders and not all(entry.is_folder for _, entry in found):
+            found, cursor = [each for each in found if each[1].is_folder], None
+        entries = [
+            described | {"id": entry.id, "type": media_type(entry.name)}
+            for (_, entry), described in zip(found, await describe_found(home, found), strict=True)
+        ]
+        return self._context.page(
+            request,
+            "files/picker.html",
+            folder=folder,
+            link="/files/" if folder.id == ROOT else address_of(place.tree.user, folder.id).url,
+            can_add=place.can_edit and "add" not in place.denied,
+            folders=((ROOT, tr("Files")), *folder.path),
+            entries=entries,
+            only_folders=only_folders,
+            cursor=cursor,
+            is_cut=is_cut,
+            text=text,
+        )

@@ -30,7 +30,7 @@ from penncloud.services.files.shares.links import (
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.sharing import NotYours
 from penncloud.services.files.tree.entries import EDITS, Entry, FilesError, Folder, share_of
-from penncloud.services.files.tree.twins import find_twins
+from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
@@ -213,10 +213,7 @@ class LinkPages(FilePages):
 
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
-        cloud = context.cloud
-        self._passwords = LinkPasswords(
-            cloud.throttle, cloud.accounts.passwords, cloud.environment.entropy(32)
-        )
+        self._passwords = LinkPasswords(context.cloud)
 
     async def path(self, request: WebRequest, token: str, path: str = "") -> bytes | None:
         """Show a file or folder. With `?download=1` or `?view=1`, send its content."""

@@ -16,8 +16,14 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
-from penncloud.web.files._entries import FilePages, describe_error, icon, url_of
-from penncloud.web.files._name_warnings import name_warning, requested_warning
+from penncloud.web.files._entries import (
+    FilePages,
+    describe_error,
+    icon,
+    name_warning,
+    requested_warning,
+    url_of,
+)
 
 _PAGE_ENTRIES: Final = 100
 

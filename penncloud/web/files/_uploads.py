@@ -26,8 +26,7 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import FilePages, describe, upload_id, url_of
-from penncloud.web.files._name_warnings import name_warning
+from penncloud.web.files._entries import FilePages, describe, name_warning, upload_id, url_of
 
 # Limits for the fields of a form, except files.
 _MAX_FIELDS: Final = 20

@@ -24,6 +24,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Locked, Path, check_locks
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.public_forms import names_in
 from penncloud.services.files.tree.entries import (
     BadName,
     Changed,
@@ -252,4 +253,4 @@ def _path(part: Part) -> Path:
         text = unicodedata.normalize("NFC", part.headers[b"x-file-path"].decode())
     except UnicodeDecodeError:
         return ()
-    return tuple(name for name in text.split("/") if name)
+    return tuple(names_in(text))

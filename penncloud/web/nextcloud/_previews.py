@@ -8,6 +8,7 @@ from typing import Final
 
 from penncloud.platform.resources import static_dir
 from penncloud.services.files.contents.pictures import PictureKind
+from penncloud.services.files.public_forms import names_in
 from penncloud.services.files.tree.entries import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.profiles import Person
@@ -86,7 +87,7 @@ class PreviewRoutes(Pages):
 
     async def _lookup(self, request: WebRequest, path: str) -> Entry:
         home = self._cloud.files.home(request.login.name)
-        return await home.lookup([name for name in path.split("/") if name])
+        return await home.lookup(names_in(path))
 
     async def _respond(self, request: WebRequest, entry: Entry, pixels: int) -> bytes:
         if entry.is_folder or not has_thumbnail(entry):

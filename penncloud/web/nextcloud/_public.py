@@ -146,9 +146,7 @@ async def _as_visitor(_: WebRequest) -> Session:
 
 def mount_public(app: Application, context: WebContext) -> None:
     cloud = context.cloud
-    passwords = LinkPasswords(
-        cloud.throttle, cloud.accounts.passwords, cloud.environment.entropy(32)
-    )
+    passwords = LinkPasswords(cloud)
 
     async def open_link(request: WebRequest, token: str) -> OpenLink[Read]:
         name, password = request.sent_credentials or ("", "")

@@ -15,6 +15,7 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.locks import Path
 from penncloud.services.files.finding import Bounds, Query, find_latest
 from penncloud.services.files.home.searches import search_names
+from penncloud.services.files.public_forms import names_in, path_text
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import FAVOURITE, Entry, Folder
 from penncloud.web.core.application import Application
@@ -50,7 +51,7 @@ def mount_search(app: Application, dav: WebDav[SyncedFiles], files: Files) -> No
         if query is None or where is None or len(where) != 1:
             raise WebError(400, "The query has no condition.")
         scope = query.findtext(f"{_DAV}from/{_DAV}scope/{_DAV}href", "")
-        names = [name for name in scope.partition("/files/")[2].split("/") if name]
+        names = names_in(scope.partition("/files/")[2])
         if not names or not dav.is_own_name(request, names[0]):
             raise WebError(403, "Only your own files can be searched.")
         tree = dav.open(request, dav.root(request, FILES_URL, names[0]))
@@ -155,5 +156,5 @@ def _describe(request: WebRequest, folder: Folder, entry: Entry) -> dict[str, An
         "thumbnailUrl": "",
         "icon": "icon-folder" if entry.is_folder else "icon-file",
         "rounded": False,
-        "attributes": {"fileId": str(number), "path": "/" + "/".join((*folder.names, entry.name))},
+        "attributes": {"fileId": str(number), "path": path_text((*folder.names, entry.name))},
     }

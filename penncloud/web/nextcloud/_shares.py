@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
+from penncloud.services.files.public_forms import names_in, path_text
 from penncloud.services.files.shares.links import Link, last_day_of, with_limits
 from penncloud.services.files.shares.shares import CannotShare, Share
 from penncloud.services.files.sharing import Given, NotYours, id_of_share
@@ -154,9 +155,7 @@ class ShareRoutes(Pages):
 
     async def _lookup(self, user: str, path: str) -> Entry:
         try:
-            return await self._cloud.files.home(user).lookup(
-                [each for each in path.split("/") if each]
-            )
+            return await self._cloud.files.home(user).lookup(names_in(path))
         except FilesError as error:
             raise WebError(404, sentence(error)) from error
 
@@ -245,7 +244,7 @@ def _describe_received(place: Place[Read]) -> dict[str, Any]:
 def _describe_entry(entry: Entry, folder: Folder, person: Person) -> dict[str, Any]:
     """Return what all kinds of shares have. `person` is the owner."""
     owner = person.name
-    path = "/" + "/".join((*folder.names, entry.name))
+    path = path_text((*folder.names, entry.name))
     number = file_number(entry, owner)
     parent = Entry(folder.id, "", "folder", 0.0)
     return {

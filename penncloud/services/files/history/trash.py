@@ -19,6 +19,7 @@ import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import (
     MARK,
@@ -286,8 +287,8 @@ class Trash(Generic[Checked]):
     async def delete_forever(self: Trash[Manage], trash_ids: Iterable[str]) -> None:
         """Permanently delete entries of the trash. Missing entries are ignored."""
         columns = [TRASHED[_checked(trash_id)] for trash_id in trash_ids]
-        for start in range(0, len(columns), _DELETED_AT_ONCE):
-            found = await self._tree.row.get_many(columns[start : start + _DELETED_AT_ONCE])
+        for some in chunks(columns, _DELETED_AT_ONCE):
+            found = await self._tree.row.get_many(some)
             await self._delete(list(filter(None, found)))
 
     async def empty(self: Trash[Manage]) -> None:
@@ -354,7 +355,7 @@ class Trash(Generic[Checked]):
                 )
                 operations = [TREE.if_version(tree_version), *put_new_folder(entry, folder, now)]
                 await self._tree.mutate(operations)
-            folder = Folder(entry.id, (*folder.path, (entry.id, entry.name)))
+            folder = folder.subfolder(entry)
         return folder
 
     async def _free_name(self, folder_id: str, name: str) -> str:

@@ -16,6 +16,7 @@ from typing import Final, Protocol
 import msgspec
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Manage, Read
@@ -168,8 +169,7 @@ async def delete_file_versions(tree: Tree[Manage], item: Item, number: int | Non
 
 async def delete_versions(tree: Tree[Edit], versions: Sequence[tuple[str, FileVersion]]) -> None:
     """Delete versions, given with the ids of their files. Raises Conflict if the tree has changed."""
-    for start in range(0, len(versions), _DELETED_AT_ONCE):
-        batch = versions[start : start + _DELETED_AT_ONCE]
+    for batch in chunks(versions, _DELETED_AT_ONCE):
         steps = [step for each in batch for step in delete_version(*each, tree.blobs)]
         # The versions of a closed tree can belong to an heir.
         await tree.mutate([TREE.if_version(await tree.version()), *steps])

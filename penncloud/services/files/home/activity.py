@@ -100,9 +100,7 @@ def _while_inside(
 ) -> Iterator[Change]:
     """Remove from changes, newest first, the folders that were outside of the shared one at their time."""
     parents = {
-        child: parent
-        for folder in folders
-        for parent, child in pairwise([ROOT, *(each for each, _ in folder.path)])
+        child: parent for folder in folders for parent, child in pairwise([ROOT, *folder.ids])
     }
 
     def if_inside(folder_id: str) -> str:
@@ -127,7 +125,7 @@ def _saved(upload: UploadedFile, *, is_oldest: bool) -> Change:
 
 
 def _depth(folder: Folder, ancestor_id: str) -> int:
-    return [ROOT, *(each for each, _ in folder.path)].index(ancestor_id)
+    return [ROOT, *folder.ids].index(ancestor_id)
 
 
 def _without_temporary(

@@ -108,19 +108,17 @@ async def find_readable(
     found = [each for each in await Locator(tree).entries(ids) if not each[1].owner]
     if tree.user == places.own.user or not found:
         return found
-    paths = [[*(each for each, _ in folder.path), entry.id] for folder, entry in found]
+    paths = [[*folder.ids, entry.id] for folder, entry in found]
     mounts = await places.own.mounts_among(sorted({each for path in paths for each in path}))
     mounts = {each: owner for each, owner in mounts.items() if owner == tree.user}
-    shared, locations = await both(
-        places.read_shared(mounts), Locator(places.own).locations(mounts)
-    )
+    shared = {place.shared: (place, top.name) for place, top in await places.mounted(mounts)}
     readable = []
     for (folder, entry), path in zip(found, paths, strict=True):
-        ways = [shared[each][0] for each in path if each in shared and each in locations]
+        ways = [shared[each] for each in path if each in shared]
         if not ways:
             continue
-        place = max(ways, key=lambda each: (each.right, -len(each.denied)))
-        readable.append(place.seen_with_folder(folder, entry, locations[place.shared].name))
+        place, name = max(ways, key=lambda way: (way[0].right, -len(way[0].denied)))
+        readable.append(place.seen_with_folder(folder, entry, name))
     return readable
 
 

@@ -29,7 +29,7 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import Any, Final, Literal, Unpack
 
 import msgspec
@@ -41,7 +41,6 @@ from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, TEXT, digits, json_of
-from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import editable_trees
@@ -53,7 +52,6 @@ from penncloud.services.files.tree.entries import (
     FilesError,
 )
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
-from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.space import SHARER_IS_FULL, Space
 from penncloud.services.files.writing.uploads import FileOptions, find_uploaded
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
@@ -622,16 +620,6 @@ async def end_uploads_of_others(trees: Trees, owner: str) -> None:
     received = trees.tree(owner).row.scan(_RECEIVED)
     for user in sorted({each.value async for each in received if each.value}):
         await PartialUploads(trees, user).end_creations(owner)
-
-
-async def part_sizes(tree: Tree[Read]) -> AsyncIterator[int]:
-    """Yield the sizes of all parts that count in the quota and do not belong to a file of this user."""
-    async for each in tree.row.scan(UPLOADS):
-        upload = each.value
-        if upload.state != "stored" or upload.owner:
-            async for part in tree.row.scan(PARTS.under(upload.key)):
-                if not part.value.is_waiting:
-                    yield part.value.blob.size
 
 
 def _subtract(upload: PartialUpload, part: Part) -> list[SubOperation]:

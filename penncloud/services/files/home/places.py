@@ -118,7 +118,7 @@ class Place(Generic[Checked]):
 
     def seen_folder(self, folder: Folder, name: str) -> Folder:
         """Return a folder within the shared one, which the user sees in the root under this name."""
-        below = [folder_id for folder_id, _ in folder.path].index(self.shared) + 1
+        below = folder.ids.index(self.shared) + 1
         path = ((self.shared, name), *folder.path[below:])
         return Folder(self.seen_id(folder.id), tuple((self.seen_id(i), n) for i, n in path))
 
@@ -275,9 +275,11 @@ class Places:
             etags[entry_id] = " ".join((etag, *place.denied))
         return etags
 
-    async def mounted(self) -> list[tuple[Place[Read], Entry]]:
-        """Return what others share with the user, as the user sees it in the root."""
-        mounts = await self.own.mounts()
+    async def mounted(
+        self, mounts: Mapping[str, str] | None = None
+    ) -> list[tuple[Place[Read], Entry]]:
+        """Return what others share with the user, or these `mounts`, as the user sees it in the root."""
+        mounts = await self.own.mounts() if mounts is None else mounts
         if not mounts:
             return []
         shared, locations = await both(

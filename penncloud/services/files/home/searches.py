@@ -53,7 +53,7 @@ async def recent_files(home: Home, limit: int) -> Sequence[tuple[Folder, Entry]]
     )
     for mounts, uploads in zip(by_owner.values(), shared, strict=True):
         for upload in uploads:
-            above = [upload.entry.id, *(folder_id for folder_id, _ in upload.folder.path)]
+            above = [upload.entry.id, *upload.folder.ids]
             place, name = next(mounts[each] for each in above if each in mounts)
             folder, entry = place.seen_with_folder(upload.folder, upload.entry, name)
             found.append(RecentUpload(upload.stored, folder, entry))
@@ -76,7 +76,7 @@ async def find_id_prefix(home: Home, id_prefix: str) -> tuple[Folder, Entry]:
         if found is None:
             continue
         folder, entry = found
-        for shared, _ in folder.path:
+        for shared in folder.ids:
             with suppress(NoSuchEntry):
                 if mounts.get(shared) == tree.user:
                     place = await home.places.shared(shared)

@@ -7,7 +7,7 @@ unchanged. Every change adds to that counter, if only 0. An empty cell records t
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, Literal, TypeVar
 
@@ -29,7 +29,7 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.photo_sizes import PhotoSizes
 from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.history.versions import all_versions
-from penncloud.services.files.home.partial_uploads import part_sizes
+from penncloud.services.files.home.partial_uploads import PARTS, UPLOADS
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.name_search import NAME_ROWS
 from penncloud.services.files.search.word_index import WordIndex
@@ -209,9 +209,19 @@ async def sum_used(tree: Tree[Read]) -> int:
         total += 0 if trashed.entry.is_folder else trashed.entry.size
     async for _, version in all_versions(tree):
         total += version.size
-    async for size in part_sizes(tree):
+    async for size in _part_sizes(tree):
         total += size
     return total
+
+
+async def _part_sizes(tree: Tree[Read]) -> AsyncIterator[int]:
+    """Yield the sizes of all parts that count in the quota and do not belong to a file of this user."""
+    async for each in tree.row.scan(UPLOADS):
+        upload = each.value
+        if upload.state != "stored" or upload.owner:
+            async for part in tree.row.scan(PARTS.under(upload.key)):
+                if not part.value.is_waiting:
+                    yield part.value.blob.size
 
 
 async def _is_converted(tree: Tree[Read], mark: Column[Literal[True]]) -> bool:

@@ -253,7 +253,7 @@ class Shares(Generic[Checked]):
         found = await if_exists(self._tree.find_id(target_id))
         if found is None:
             return False
-        entry_ids = [*(each for each, _ in found[0].path), target_id]
+        entry_ids = [*found[0].ids, target_id]
         accesses = await self._grants.accesses(FILES, {self._owner: entry_ids}, user)
         shared = [key[1] for key, each in accesses.items() if any(x.audience for x in each.grants)]
         recipient = self._tree_of(user)

@@ -1,6 +1,6 @@
 """One owner's files in their row. Enter at `tree.Tree`.
 
-- `entries`, `temporary_names`, `twins`: the values, their names, and the errors
+- `entries`, `temporary_names`: the values, their names, and the errors
 - `rows`, `cells`, `folder_sizes`, `index`, `aside`: the columns, and the operations on them
 - `changes`, `following`: the logs, and reading them
 - `lookups`, `paths`, `path_hints`: doing much with one request

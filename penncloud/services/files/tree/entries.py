@@ -186,9 +186,16 @@ class Folder:
     def names(self) -> tuple[str, ...]:
         return tuple(name for _, name in self.path)
 
+    @property
+    def ids(self) -> tuple[str, ...]:
+        return tuple(folder_id for folder_id, _ in self.path)
+
+    def subfolder(self, entry: Entry) -> Folder:
+        return Folder(entry.id, (*self.path, (entry.id, entry.name)))
+
     def is_within(self, folder_id: str) -> bool:
         """Return whether this is the folder with the given id or below it."""
-        return folder_id == ROOT or any(folder_id == ancestor for ancestor, _ in self.path)
+        return folder_id == ROOT or folder_id in self.ids
 
 
 class Location(NamedTuple):

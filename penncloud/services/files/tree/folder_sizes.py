@@ -86,7 +86,7 @@ def add_to_sizes(*changes: tuple[Folder, int], now: float | None = None) -> list
     added: dict[Column[int], int] = {}
     timed: list[SizeColumns] = []
     for folder, size_bytes in changes:
-        levels = [ROOT_COLUMNS, *map(size_columns, _ids_above(folder), folder.names)]
+        levels = [ROOT_COLUMNS, *map(size_columns, (ROOT, *folder.ids)[:-1], folder.names)]
         for counter, _ in levels:
             added[counter] = added.get(counter, 0) + size_bytes
         timed += levels[:TIMED_LEVELS] + levels[TIMED_LEVELS:][-TIMED_LEVELS:]
@@ -155,8 +155,3 @@ async def counter_versions(row: ReadOnlyRow, folder_id: str) -> dict[Column[int]
     """Return the versions of the counters of the subfolders of a folder, or with "" of all folders."""
     span = SIZES.starting_with(f"{folder_id}/") if folder_id else SIZES
     return {each.column: each.version async for each in row.scan(span)}
-
-
-def _ids_above(folder: Folder) -> list[str]:
-    """Return the ids of the folders that contain those of `folder.path`."""
-    return [ROOT, *(folder_id for folder_id, _ in folder.path[:-1])] if folder.path else []

@@ -1,16 +1,29 @@
-"""Reading many entries and folders of a tree with few requests."""
+"""Reading many entries, folders or names of a tree with few requests."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any
+from typing import Any, Final, NamedTuple
 
+from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.records import Column
 from penncloud.services.base.rights import Read
-from penncloud.services.files.tree.cells import MAX_READ_DEPTH, NODES, TRASH, TREE, entry_column
-from penncloud.services.files.tree.entries import ROOT, Entry, Folder, Location
-from penncloud.services.files.tree.folder_sizes import size_columns, with_size
+from penncloud.services.files.tree.cells import (
+    KINDS,
+    MAX_READ_DEPTH,
+    NODES,
+    TRASH,
+    TREE,
+    entries_of_kind,
+    entry_column,
+)
+from penncloud.services.files.tree.entries import ROOT, Entry, Folder, Location, clean_name
+from penncloud.services.files.tree.folder_sizes import size_columns, sort_key, with_size
 from penncloud.services.files.tree.tree import Tree
+from penncloud.store.wire.limits import MAX_GET_RANGES
+
+_NAMES_PER_READ: Final = MAX_GET_RANGES // len(KINDS)
 
 
 async def read_entries(tree: Tree[Read], locations: Sequence[Location]) -> list[Entry | None]:
@@ -88,3 +101,38 @@ class Locator:
             path.append((current, location.name))
             current = location.folder_id
         return Folder(folder_id, tuple(reversed(path)))
+
+
+class Twins(NamedTuple):
+    """Names in one folder that differ only in case. Windows and macOS can store only one of them.
+
+    Names cannot differ only in their normalization, because `clean_name` composes them.
+    """
+
+    name: str
+    other: str
+
+    @property
+    def warning(self) -> str:
+        return tr(
+            "“{name}” and “{other}” differ only in upper and lower case. Windows and macOS cannot"
+            " synchronize both. Rename one of them.",
+            name=self.name,
+            other=self.other,
+        )
+
+
+async def find_twins(tree: Tree[Read], folder_id: str, names: Sequence[str]) -> Twins | None:
+    """Return the first of some names that has a twin. They need not exist. Raises BadName."""
+    for some in chunks(map(clean_name, names), _NAMES_PER_READ):
+        spans = [
+            (name, entries_of_kind(folder_id, kind, sort_key(name).partition(b"/")[0]))
+            for name in some
+            for kind in KINDS
+        ]
+        loaded = await tree.row.load([], [span.first(2) for _, span in spans])
+        for name, span in spans:
+            for each in loaded.page(span).values():
+                if each.name != name and each.name.casefold() == name.casefold():
+                    return Twins(name, each.name)
+    return None

@@ -15,9 +15,7 @@ from twisted.internet.defer import DeferredLock
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.interfaces import IReactorTime
 
-from penncloud.store.table import (
-    Unavailable,
-)
+from penncloud.store.table import Unavailable
 
 MAX_TURN_WAIT_S: Final = 30.0
 
