@@ -1,7 +1,6 @@
 """Whether the cloud is well: the checks of `penncloud doctor` and of the overview, and alerts.
 
 reports           reads the metrics of the servers
-releases          the release of each machine, from these reports
 cluster_findings  judges the coordinators' view of servers, tablets and machines
 server_findings   judges the reports: clocks, versions, disks and certificates
 data_findings     judges jobs, migrations, the public certificate and the provider of logins
