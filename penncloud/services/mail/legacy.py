@@ -18,7 +18,6 @@ from penncloud.services.mail.mailbox.cells import OVERVIEW, counters_of
 from penncloud.services.mail.mailbox.listings import find_unseen_deleted
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.search.legacy import delete_old_index
-from penncloud.services.mail.settings.filters import Filter
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.store.table import Conflict
 
@@ -44,12 +43,6 @@ async def move_sender_name(common: Common, open_mailbox: OpenMailbox, owner: str
             if not (await people.get(owner)).full_name:
                 await people.update(owner, full_name=name)
             await change_settings(mailbox, lambda old: replace(old, sender_name=""))
-
-
-def is_simple_filter(stored: Filter) -> bool:
-    """Return whether version 0.3 knows all parts of a filter."""
-    is_known = stored.field in ("from", "to", "subject") and bool(stored.folder)
-    return is_known and stored == Filter(stored.field, stored.text, stored.folder)
 
 
 async def correct_counters(mailbox: Mailbox[Edit]) -> None:

@@ -19,7 +19,6 @@ from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.services.mail.addresses.aliases import outside_address
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
-from penncloud.services.mail.legacy import is_simple_filter
 from penncloud.services.mail.mailbox.folders import Folder, same_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.settings.filters import Condition, Field, Filter, Test
@@ -288,3 +287,9 @@ class Rules:
     async def _folders(self, mailbox: Mailbox[Read]) -> list[Folder]:
         statuses = await mailbox.folders()
         return [each.folder for each in statuses if each.folder.is_selectable]
+
+
+def is_simple_filter(stored: Filter) -> bool:
+    """Return whether version 0.3 knows all parts of a filter."""
+    is_known = stored.field in ("from", "to", "subject") and bool(stored.folder)
+    return is_known and stored == Filter(stored.field, stored.text, stored.folder)
