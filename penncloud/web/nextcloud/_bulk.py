@@ -42,8 +42,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.errors import error_body
-from penncloud.web.dav.files.checksums import Checksum
-from penncloud.web.dav.files.times import parse_time
+from penncloud.web.dav.files.metadata import Checksum, parse_time
 from penncloud.web.files import aborted_on_error
 from penncloud.web.nextcloud._files import permissions
 from penncloud.web.nextcloud._ids import client_id

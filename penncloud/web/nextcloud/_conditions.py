@@ -19,7 +19,7 @@ from penncloud.services.files.tree.entries import FAVOURITE, Entry, is_shared
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
-from penncloud.web.dav.files.times import creation_time, parse_any_time
+from penncloud.web.dav.files.metadata import creation_time, parse_any_time
 from penncloud.web.nextcloud._files import NC, OC
 from penncloud.web.nextcloud._ids import file_number, id_prefix
 

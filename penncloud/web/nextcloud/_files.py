@@ -38,7 +38,7 @@ from penncloud.web.dav.core.call import Call, respond
 from penncloud.web.dav.core.errors import not_allowed
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import OK, PropertyChange, escape, stored_text
-from penncloud.web.dav.files.checksums import compute_checksum
+from penncloud.web.dav.files.metadata import compute_checksum
 from penncloud.web.dav.files.properties import (
     OWNER_ID,
     OWNER_NAME,

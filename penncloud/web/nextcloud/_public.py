@@ -32,9 +32,8 @@ from penncloud.web.dav.core.changes import is_small
 from penncloud.web.dav.core.errors import error_body, not_allowed
 from penncloud.web.dav.core.resources import Property, ResourceTree, Target
 from penncloud.web.dav.core.server import HANDLERS
-from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.metadata import Checksum, Times
 from penncloud.web.dav.files.properties import PROPERTIES, File
-from penncloud.web.dav.files.times import Times
 from penncloud.web.dav.files.tree import DavFiles
 from penncloud.web.files import aborted_on_error, send_content
 

@@ -33,7 +33,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.call import Call, respond, run
 from penncloud.web.dav.core.changes import store
 from penncloud.web.dav.core.server import WebDav
-from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.metadata import Checksum
 from penncloud.web.nextcloud._files import SyncedFiles
 from penncloud.web.nextcloud._listing import add_route, folder, list_entries
 

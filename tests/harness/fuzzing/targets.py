@@ -78,7 +78,7 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core import if_header, xml
 from penncloud.web.dav.core.addresses import Root
-from penncloud.web.dav.files import times
+from penncloud.web.dav.files import metadata
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _conditions, _parts
 from tests.harness.fuzzing import (
@@ -375,7 +375,7 @@ def dav_xml(given):
     with suppress(WebError):
         for change in xml.parse_proppatch(request):
             xml.stored_text(xml.Tag.of(change.name).empty)
-            times.parse_time(xml.stored_text(change.xml or ""))
+            metadata.parse_time(xml.stored_text(change.xml or ""))
     with suppress(WebError):
         root = xml.parse(request, "searchrequest")
         for element in () if root is None else root:
@@ -393,7 +393,7 @@ def dav_header(given):
     with suppress(_downloads.NotSatisfiable):
         _downloads.parse_range(_text(given), 1000)
     conditions.has_etag(_text(given), "1")
-    times.parse_time(_text(given))
+    metadata.parse_time(_text(given))
 
 
 def form(given):

@@ -16,7 +16,7 @@ from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav.core.properties import STANDARD
 from penncloud.web.dav.core.resources import Property, Resource
 from penncloud.web.dav.core.xml import escape
-from penncloud.web.dav.files.times import CREATED, MODIFIED, creation_time
+from penncloud.web.dav.files.metadata import CREATED, MODIFIED, creation_time
 
 QUOTA_AVAILABLE: Final = "{DAV:}quota-available-bytes"
 QUOTA_USED: Final = "{DAV:}quota-used-bytes"

@@ -41,7 +41,7 @@ from penncloud.web.dav.core.errors import not_allowed
 from penncloud.web.dav.core.properties import LOCKDISCOVERY
 from penncloud.web.dav.core.resources import ResourceTree, Target
 from penncloud.web.dav.core.xml import BAD_VALUE, OK, PROTECTED, PropertyChange
-from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.metadata import CREATED, MODIFIED, Checksum, Times, parse_time
 from penncloud.web.dav.files.properties import (
     CHECKSUMS,
     OWNER_ID,
@@ -51,7 +51,6 @@ from penncloud.web.dav.files.properties import (
     QUOTA_USED,
     File,
 )
-from penncloud.web.dav.files.times import CREATED, MODIFIED, Times, parse_time
 from penncloud.web.files import aborted_on_error, send_content
 
 _NEEDS: Final = {b"GET": DOWNLOAD, b"HEAD": DOWNLOAD, b"PUT": UPLOAD, b"PROPFIND": Needs()}

@@ -1,8 +1,10 @@
-"""Times that clients set for files and folders, with headers and with properties."""
+"""Times and checksums that clients set for files and folders, with headers and with properties."""
 
 from __future__ import annotations
 
+import hashlib
 import re
+from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Final
 
@@ -10,8 +12,12 @@ from attrs import frozen
 
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.formats.http_dates import parse_http_date
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.xml import stored_text
+
+# The names in `hashlib`. Checksums of other kinds are ignored.
+_ALGORITHMS: Final = {"SHA1": "sha1", "MD5": "md5", "SHA256": "sha256", "SHA3-256": "sha3_256"}
 
 # The properties of WebDAV, Nextcloud and Windows, in this order.
 MODIFIED: Final = (
@@ -77,3 +83,44 @@ def creation_time(entry: Entry) -> float | None:
     # Version 0.3 stored the times that clients set as dead properties.
     stored = (entry.properties[name] for name in CREATED if name in entry.properties)
     return next((parse_time(stored_text(xml)) for xml in stored), None)
+
+
+class Checksum:
+    """Compares a content with the first known checksum in the header OC-Checksum.
+
+    `text` is like "SHA1:0f32…", or empty. The property `oc:checksums` has the same form.
+    """
+
+    def __init__(self, header: str | None) -> None:
+        self.text = ""
+        self._digest = None
+        for each in (header or "").split():
+            kind, _, value = each.upper().partition(":")
+            if kind in _ALGORITHMS and value:
+                self.text = f"{kind}:{value.lower()}"
+                self._digest = hashlib.new(_ALGORITHMS[kind])
+                break
+
+    def update(self, data: bytes) -> None:
+        if self._digest is not None:
+            self._digest.update(data)
+
+    @property
+    def is_right(self) -> bool:
+        return self._digest is None or self._digest.hexdigest() == self.text.partition(":")[2]
+
+    def check(self) -> None:
+        """Raise WebError if the data has another checksum."""
+        if not self.is_right:
+            raise WebError(400, "The file was damaged during the upload. Please try again.")
+
+
+async def compute_checksum(kind: str, content: AsyncIterator[bytes]) -> str:
+    """Return a checksum in the form of `Checksum.text`. Raises WebError for an unknown kind."""
+    kind = kind.strip().upper()
+    if kind not in _ALGORITHMS:
+        raise WebError(400, f"The checksum must be one of {', '.join(_ALGORITHMS)}.")
+    digest = hashlib.new(_ALGORITHMS[kind])
+    async for piece in content:
+        digest.update(piece)
+    return f"{kind}:{digest.hexdigest()}"
