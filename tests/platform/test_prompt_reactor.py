@@ -187,6 +187,14 @@ class PromptReactorTests(SynchronousTestCase):
         self.run_reactor()
         self.assertEqual(receiver.data, b"".join(pieces))
 
+    def test_sleeps_past_cancelled_and_postponed_timers(self) -> None:
+        self.reactor.seconds = lambda: 0.0
+        cancelled, postponed, _ = (self.reactor.callLater(delay_s, list) for delay_s in (1, 2, 4))
+        self.assertEqual(self.reactor.timeout(), 1)
+        cancelled.cancel()
+        postponed.reset(3)
+        self.assertEqual(self.reactor.timeout(), 3)
+
     def test_endless_producer_does_not_block_others(self) -> None:
         endless = _EndlessProducer()
         rounds = [0]
@@ -314,3 +322,19 @@ class PromptReactorTests(SynchronousTestCase):
         for name in ("one", "two"):
             self.assertEqual(sum(system.startswith(name) for system in seen), 3)
         self.assertEqual(len(context.theContextTracker.currentContext().contexts), before)
+
+
+class CallsWithoutDelayTests(SynchronousTestCase):
+    def test_they_behave_like_other_timers(self):
+        reactor, called = PromptReactor(), []
+        self.addCleanup(reactor.waker.connectionLost, None)
+        reactor.callLater(0, reactor.callLater, 0, called.append, "next turn")
+        reactor.callLater(0, called.append, "cancelled").cancel()
+        (postponed := reactor.callLater(0, called.append, "postponed")).reset(3600)
+        reactor.callLater(0, lambda: 1 / 0)
+        reactor.callLater(0, called.append, "now")
+        self.assertEqual((len(reactor.getDelayedCalls()), reactor.timeout()), (4, 0))
+        reactor.runUntilCurrent()
+        self.assertEqual((called, len(self.flushLoggedErrors(ZeroDivisionError))), (["now"], 1))
+        reactor.runUntilCurrent()
+        self.assertEqual((called, reactor.getDelayedCalls()), (["now", "next turn"], [postponed]))

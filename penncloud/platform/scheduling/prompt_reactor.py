@@ -31,7 +31,7 @@ from twisted.internet.epollreactor import EPollReactor
 from twisted.internet.tcp import Client, Connection, Port, Server
 from twisted.python import context, log
 
-from penncloud.platform.twisted_internals import EPollState, send_small
+from penncloud.platform.twisted_internals import EPollState, PromptTimers, send_small
 
 # Key of `twisted.python.log` in its context.
 _LOG_CONTEXT: Final[Any] = log.ILogContext
@@ -40,7 +40,7 @@ _PLAIN: Final = frozenset((Client, Server))
 _SOCKETS: Final = (Connection, Port)
 
 
-class PromptReactor(EPollState, EPollReactor):
+class PromptReactor(EPollState, PromptTimers, EPollReactor):
     def __init__(self) -> None:
         # Connections that will be written next, in the order of their requests, and those being
         # written now.
@@ -86,7 +86,7 @@ class PromptReactor(EPollState, EPollReactor):
             self._write_pending()
         if self.has_just_stopped:
             # Run the shutdown triggers before the main loop waits for events.
-            super().runUntilCurrent()
+            EPollReactor.runUntilCurrent(self)
 
     def doPoll(self, timeout: float | None) -> None:
         try:
