@@ -1,1 +1,9 @@
-"""The processes of one host: topology, launcher and the agent that supervises them."""
+"""The processes of one host: topology, launcher and the agent that supervises them.
+
+- `data_directory/`: the files and configuration of a machine
+- `agents/`, `machines/`: the agent and its tasks; adding and removing machines
+- `dns/`, `floating/`, `upgrade/`: DNS records; the floating address; upgrades
+- `local_cluster`, `systemd_units`: running the servers with `penncloud up`, or with systemd
+- `child`, `fork_server`: the main programs of the agent's children
+- `agent_client`, `cloud_access`, `serving`, `loop`: tools for agents and commands
+"""

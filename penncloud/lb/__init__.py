@@ -2,4 +2,7 @@
 
 `node` builds the server. `site` takes requests, `rotation` chooses a frontend, and `proxy` forwards to it
 over `connections`. `mail` does the same for mail protocols.
+
+In proxy mode, `proxy_site` takes the requests and `headers` adapts them. `machines` handles lost machines,
+and `certificate` gets the public certificate from the frontends.
 """

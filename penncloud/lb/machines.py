@@ -1,4 +1,4 @@
-"""Which requests stay on the balancer's machine, and when it gives up other machines or its own.
+"""Protects clients from failed machines: keeps some requests local, and closes or refuses connections.
 
 A machine without power closes no connection, so the balancer has to. Only named machines count.
 
@@ -123,5 +123,5 @@ class Refusal:
     def _patience_s(self) -> float:
         if self._cluster.store.url:
             return WITHOUT_DATABASE_S
-        # Storage servers go on without the coordinators.
+        # Storage servers keep working without the coordinators.
         return CUT_OFF_AFTER_S if all(x.state == "dead" for x in self._others) else math.inf

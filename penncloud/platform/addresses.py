@@ -18,7 +18,7 @@ PRIVATE: Final = "private"
 LOOPBACK: Final = ("127.0.0.0/8", "::1")
 _MAPPED_PREFIX_BITS: Final = 96
 
-# To listen on: all addresses of both kinds (see `dual_stack`), and all of IPv4.
+# To listen on: all addresses of both kinds (see `connections.dual_stack`), and all of IPv4.
 ALL_ADDRESSES: Final = "::"
 ALL_IPV4: Final = "0.0.0.0"
 # IPv4 addresses behind a NAT64 gateway (RFC 6052).

@@ -62,7 +62,7 @@ class Environment:
     credentials: Credentials | None = None  # None: internal connections are not encrypted
     # For password hashes. Separate from `run_in_thread`, so that other work cannot delay logins.
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)
-    # Lets other requests run first. Loops use it through `long_work`.
+    # Lets other requests run first. Loops use it through `scheduling.long_work`.
     give_way: Callable[[], Awaitable[None]] = _continue
     # The other servers of this process, if it has several.
     local_servers: LocalServers | None = None

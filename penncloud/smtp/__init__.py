@@ -5,6 +5,6 @@
 - `submission`: mail from the programs of users
 - `queue_runner`, `relay`, `mx`, `mta_sts`, `client`: sending to other servers, and trying again
 - `outgoing`, `conversion`, `signer`: the form in which a message leaves
-- `dsn`, `forward_failures`: reports of failures and delays
+- `dsn`, `forward_failures`, `explanations`: reports of failures and delays
 - `rspamd`: the outside spam filter, and the training of both filters
 """

@@ -1,6 +1,6 @@
 """DKIM signatures for outgoing messages, and ARC seals for forwarded ones.
 
-The chain of earlier forwarders is verified when a message leaves, so mail that stays here costs nothing.
+A seal needs a check of the earlier seals. That runs when a message leaves, so other mail costs nothing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Server processes of a local cluster: start them, and end those that an earlier agent has left."""
+"""Starts the server processes of a local cluster, and ends leftover processes of an earlier agent."""
 
 from __future__ import annotations
 

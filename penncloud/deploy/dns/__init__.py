@@ -4,6 +4,7 @@
 - `duty`, `leader`: the agent with the `lease` probes the machines and runs the `keeper`.
 - `wanted`, `plan`, `addresses`: the decisions, without I/O. `machine` and `survey` read their inputs.
 - `zones`: the interface of providers, for `rfc2136` and `lexicon`.
+- `lexicon_child`: the process in which `lexicon_apis` calls a provider, with `lexicon_internals`.
 """
 
 from typing import Final

@@ -1,1 +1,1 @@
-"""How a machine joins and leaves a cloud, and how its secrets are replaced."""
+"""Adds machines to a cloud, removes them, and replaces their secrets."""

@@ -1,1 +1,1 @@
-"""What a process tells about itself: metrics, logs, and its state for systemd."""
+"""The metrics and logs of a process, and its status reports to systemd."""

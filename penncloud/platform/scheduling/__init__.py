@@ -1,1 +1,1 @@
-"""How work shares the one thread of a process: the reactor, timers, clocks and long work."""
+"""Scheduling on the main thread of a process: the reactor, timers, clocks and long work."""

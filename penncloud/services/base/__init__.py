@@ -1,11 +1,12 @@
 """Parts that all features are built from. They know neither accounts nor any feature.
 
-- `declarations`: what a feature declares. Start there
+- `declarations`: what a feature declares. Start there. `feature` declares the rows of no single feature
 - `records`, `rights`, `blobs`, `idempotency`, `locks`, `read_ahead`: storing data, and access to it
 - `follower`: keeping something in memory up to date
 - `jobs`, `migrations`: work in the background
-- `audit`, `notifications`, `findings`: telling people what has happened
+- `audit`, `notifications`, `findings`, `causes`: telling people what has happened
 - `search`, `search_results`, `text_index`: the search in all features
 - `references`, `restoration`: a feature's part in backups
+- `purging`, `secrets`: its part in removing deleted data, and after the theft of a disk
 - `throttle`, `fair_queue`, `signed_tokens`, `random_codes`, `concurrency`: small tools
 """

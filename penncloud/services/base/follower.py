@@ -72,7 +72,10 @@ class Follower:
         return self._due_s < math.inf
 
     def watch(self, rows: Sequence[bytes], changed: Callable[[int], None] | None = None) -> None:
-        """Watch these rows, and no others. With `changed`, it is up to that function to request reads."""
+        """Replace the set of watched rows. Get their names from `RowKind.row`.
+
+        `changed` gets the version of each change, and then has to request the reads.
+        """
         for row in self._watches.keys() - rows:
             self._watches.pop(row).stop()
         for row in rows:
@@ -88,14 +91,14 @@ class Follower:
             self._schedule()
 
     def skip_own_write(self, row: bytes, version: int) -> None:
-        """Let a mutation of the present read cause no further one, if it is reported within the interval.
+        """Do not read again for a write of the current read, if the watch reports it within `interval_s`.
 
         That report can include an earlier change by somebody else, so also request reads from time to time.
         """
         self._own_write = row, version
 
     def stop(self) -> None:
-        """End the watches, and begin no more reads. One that has begun goes on."""
+        """End the watches, and begin no more reads. A running read continues."""
         self.is_stopped = True
         self._schedule()
         self.watch(())
@@ -132,7 +135,7 @@ class Follower:
                 _log.warn("live updates have to wait: {error}", error=str(error))
             self._is_retrying = True
             self.read_soon(RETRY_S)
-        except Exception:  # noqa: BLE001 - nobody waits for this read
+        except Exception:  # noqa: BLE001 - the read has no caller to raise to
             self._failed(Failure())
         if self._changes - {self._own_write}:
             self.read_soon()

@@ -5,15 +5,17 @@ Enter at `calendars`, which opens a `view` of one calendar with a user's right. 
 
 One calendar
 - `time_index`, `word_index`, `search`, `busy`: finding events, and busy times
-- `editing`, `undo`: changes by pages and the API
+- `editing`, `tasks`, `undo`: changes by pages and the API
 - `importing`, `subscriptions`, `feeds`, `birthdays`: events from files, other servers and contacts
 
 Other people
 - `sharing`: shares and public links
 - `scheduling/`, `preferences`: invitations, answers and rooms; the calendars that they use
+- `event_notes`, `notes_index`: documents that are shared with the people of an event
 - `reminders`, `reader_reminders`, `notifications`: alarms; those of readers; the kinds of notifications
 
 Administrators
 - `administration`, `link_administration`: the calendars of any owner; the links of all
 - `leaving`: exports, heirs, and what a deleted user has in the calendars of others
+- `purging`: removing the messages about deleted events
 """

@@ -111,7 +111,7 @@ def with_short_months(content: CalendarObject) -> CalendarObject:
 
 
 def is_withheld(collection: Collection, *, is_of_group: bool) -> bool:
-    """Return whether a calendar has birthdays from address books that nobody can open.
+    """Return whether a calendar has birthdays from inaccessible address books.
 
     Version 0.4 makes one for a group that inherits contacts.
     """

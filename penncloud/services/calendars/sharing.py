@@ -56,7 +56,7 @@ class Maker(msgspec.Struct, frozen=True):
     name: Identity
     made: float  # Unix seconds
     secret: str  # Version 0.4 keeps this property when it replaces the link.
-    # Who has let it show more than busy times, and when.
+    # The user who allowed the link to show more than busy times, and the time of that change.
     opened_by: tuple[Identity, float] | None = None
 
 

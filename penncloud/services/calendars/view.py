@@ -181,7 +181,7 @@ def event_url(
 def event_title(
     view: CalendarView[BusyTimes], item: Item, event: Component, max_chars: int | None = None
 ) -> str:
-    """Return a message, the author's text, or "" if there is none."""
+    """Return the title to show: a translatable message, the author's text, or "" for an untitled event."""
     if item.is_masked:
         return BUSY
     title = event.text("SUMMARY")[:max_chars].strip()

@@ -1,6 +1,6 @@
 """Calls from frontends to agents. `deploy.agents.network_calls` answers them.
 
-Frontends change DNS through an agent, which has the provider's key. See `deploy.dns.calls`.
+Some of them change DNS, because the agent has the provider's key. See `deploy.dns.calls`.
 """
 
 from __future__ import annotations

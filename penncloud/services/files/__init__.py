@@ -14,4 +14,5 @@ Each folder imports only those before it:
 The modules beside them work on the whole: `sharing` with its `notifications`, `link_visits`,
 `administration` and `link_administration`, the searches `finding` and `word_search`, `public_forms` for
 scripts, `watches` for sync clients, and the declaration in `feature`.
+`access_requests` asks for a share, and `audience_documents` creates the documents of channels and events.
 """

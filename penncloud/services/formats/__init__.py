@@ -1,6 +1,9 @@
 """Formats of texts and files that several features read or write. Nothing here uses the store.
 
-- texts: `charsets`, `folding`, `natural_order`, `collation`, `latin_names`, `links`, `markdown`, `rtf`
-- values: `addresses`, `times`, `http_dates`, `zone_names`, `media_types`, `base64url`
+- charsets: `charsets`, `charset_labels`, `code_pages`
+- texts: `folding`, `natural_order`, `collation`, `latin_names`, `links`, `rtf`
+- Markdown: `markdown`, `markdown_dialect`, `markdown_tags`
+- values: `addresses`, `times`, `http_dates`, `zone_names`, `media_types`, `base64url`, `number_formats`
 - files: `csv_tables`, `headed_tables`, `content_lines`, `archives`, `zip_format`, `compression`
+- imports: `sources`, `import_notes`
 """

@@ -6,6 +6,8 @@ server_findings   judges the reports: clocks, versions, disks and certificates
 data_findings     judges jobs, migrations, the public certificate and the provider of logins
 mail_findings     checks the queue, the DNS records and rspamd
 network_findings  checks a machine's address, and whether its mail gets out
+proxy_findings    judges the public address, with the requests of `proxy_probe`
+thefts            reports and replaces the secrets of a stolen disk
 checks            runs all these, each with its own pace
 latest            shares the result of a slow call
 status            the accepted warnings, and the sentence about the whole cloud
@@ -13,4 +15,5 @@ machines          notices a machine that has failed, and knows which one is bein
 alerts            decides when a problem is new or over
 announcements     the mail and the notification about that
 watch             the job, which checks, records the history and announces
+feature           declares the checks and alerts
 """

@@ -1,4 +1,7 @@
-"""The state of the cloud for an administrator: one sentence, the findings, and the accepted warnings."""
+"""The state of the cloud for an administrator: one sentence, the findings, and the accepted warnings.
+
+It also tells how far the cloud is set up, for the checklist of a new administrator.
+"""
 
 from __future__ import annotations
 

@@ -191,7 +191,7 @@ class Meetings:
         return self._settings.seems_to_have_meetings
 
     async def new_room(self) -> str:
-        """Return the address of a room that nobody can guess. Raises NoMeetingService and Unavailable."""
+        """Return an unguessable address for a new room. Raises NoMeetingService and Unavailable."""
         service = (await self._settings.stored()).meeting_service
         if not service:
             raise NoMeetingService(

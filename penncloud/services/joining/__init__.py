@@ -1,4 +1,4 @@
-"""How people get an account and its password. `JoiningFeature` builds the services.
+"""Sign-ups, invitations and forgotten passwords. `feature` builds the services.
 
 - `sign_ups`: visitors create their own accounts.
 - `imports`: administrators invite a list. `people_lists` reads it, with `people_columns`;

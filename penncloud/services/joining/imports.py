@@ -2,6 +2,8 @@
 
 An import only adds. Each step can be repeated, and the last one for a person is storing the link. So after a
 crash, the same list completes the import; at worst, somebody gets a second mail.
+
+The export of all users is such a list, too. Importing it changes nothing.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ _REMARK: Final = re.compile(r"\[[^\[\]]*\]( Required)?|\([^()]*\)|^(user|name|pr
 
 
 class Standing(Flag):
-    """What the list of another service says about a person."""
+    """The status of a person in the list of another service."""
 
     MEMBER = 0
     SUSPENDED = auto()

@@ -226,7 +226,7 @@ def _name_below(root: str, name: str) -> str:
 
 
 async def delete_mailbox(mailbox: Mailbox[Manage]) -> None:
-    """Delete a mailbox of any format, and the bodies that nothing else refers to."""
+    """Delete a mailbox of any format, and the bodies that have no other reference."""
     row = mailbox.row.even_if_closed
     if not await row.has_any():
         return

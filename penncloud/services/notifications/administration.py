@@ -58,7 +58,7 @@ def public_settings(settings: Settings) -> NotificationSettings:
 
 @frozen
 class NotificationAdministration:
-    """What administrators do for a user, with audit entries. Methods raise NoSuchAccount and Unavailable."""
+    """Administers a user's notifications, with audit entries. Methods raise NoSuchAccount and Unavailable."""
 
     _common: Common
     _choices: Choices

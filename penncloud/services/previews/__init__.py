@@ -4,6 +4,7 @@
 - `render_parent`: the prepared process from which the children are forked
 - `render_child`: the child process, which has no access to files and little memory and time
 - `images`, `texts`, `tables`, `notebooks`: what it does with images, PDF files and text
+- `image_sizes`, `remarks`: how it measures images, and the notes that it adds to a preview
 - `text_charsets`: how it gets the chosen charset of a text, and reports an uncertain one
 - `libreoffice`: how it converts office files to PDF, in a directory of its own
 - `office_dates`: how it prepares the dates of a workbook for that

@@ -1,4 +1,4 @@
-"""The records (`store.coordinator.records`) of a cloud in PostgreSQL.
+"""The records (`store.coordinator.cluster_records`) of a cloud in PostgreSQL.
 
 Frontends have the database's password. So private records are encrypted, and public ones are signed, with a
 key that only the holders of an `admin` certificate have. A record that this key has not written counts as

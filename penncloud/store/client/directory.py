@@ -124,7 +124,7 @@ class ServerDirectory(Protocol):
     async def view(self) -> ClusterView: ...
 
     async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
-        """See `store.coordinator.records`. Servers read only the public ones. Raises CallFailed."""
+        """See `store.coordinator.cluster_records`. Servers read only the public ones. Raises CallFailed."""
         ...
 
     async def set_enabled(self, node_id: str, enabled: bool) -> None:
@@ -300,11 +300,11 @@ class CoordinatorClient:
         await self.call(ForceTablet(tablet, node_id, self._new_request_id()), ServerChanged)
 
     async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
-        """See `store.coordinator.records.ClusterRecords`."""
+        """See `store.coordinator.cluster_records.ClusterRecords`."""
         return (await self.call(ReadRecords(prefix), RecordsRead)).records
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
-        """See `store.coordinator.records.ClusterRecords`."""
+        """See `store.coordinator.cluster_records.ClusterRecords`."""
         call = WriteRecord(name, value, expected_version, self._new_request_id())
         await self.call(call, RecordWritten)
 

@@ -233,7 +233,7 @@ class Ready(msgspec.Struct):
     aborted: list[Entry] = []
     # Answer writes up to this version, although they are not committed (async replication).
     answered: int = 0
-    # Answer the reads for which `Replica.confirm` was called with these numbers.
+    # Answer the reads for which `Primary.confirm` was called with these numbers.
     confirmed: list[int] = []
     # Send these messages.
     prompt: list[Message] = []

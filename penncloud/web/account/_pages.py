@@ -1,4 +1,4 @@
-"""Accounts in the browser: sign-up, login, password, sessions and app passwords."""
+"""Accounts in the browser: sign-up, login, changed and forgotten passwords, sessions and app passwords."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ _Line = Annotated[str, Meta(max_length=1000)]
 
 
 class RoomChange(Body, frozen=True):
-    """A new one is by default a room, and has its name as its title."""
+    """On creation, `kind` defaults to a room, and `title` to the name."""
 
     title: _Line | None = None
     description: _Line | None = None

@@ -1,4 +1,4 @@
-"""Writing and changing messages on a channel's page. Scripts see the results in its feed."""
+"""Writing and changing messages and creating documents in a channel. Scripts see the results in its feed."""
 
 from __future__ import annotations
 

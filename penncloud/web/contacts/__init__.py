@@ -1,4 +1,7 @@
-"""Contacts: `_lists` finds them, `_cards` shows and edits one, `_books` has address books and files."""
+"""Contacts: `_lists` finds them, `_cards` shows and edits one, `_books` has address books and files.
+
+`_form` reads the form of a contact, and `_api` has the endpoints.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,12 @@
 """What all pages use: requests, routing, forms, live updates and the page frame.
 
 - `site`, `request`, `body`: HTTP. `application` finds the route and checks the login: start there
+- `security`, `conditions`, `held_rights`, `errors`: checking and refusing requests
 - `context`: what a feature's `mount` gets
 - `forms`, `rendering`, `statics`: pages
+- `languages`, `translations`, `time_zones`: the reader's language and time
+- `people_field`, `group_members`, `shared_items`: parts that several pages share
 - `api`, `endpoints`: the JSON API
-- `topics`, `events`: live updates
+- `topics`, `events`, `websocket`: live updates
+- `jinja2_internals`, `werkzeug_internals`: the private names of these libraries
 """

@@ -1,4 +1,4 @@
-"""What the pages of all features use: services, configuration, templates, navigation and link previews."""
+"""The shared context of all pages: services, configuration, templates, navigation and link previews."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class LinkPreviews:
         self._describers[prefix] = describe
 
     async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
-        """Return None for an unknown address, and equally for one that the user may not see."""
+        """Return None if the address is unknown, or if the user may not see it."""
         for prefix, describe in self._describers.items():
             if url.path.startswith(prefix):
                 try:

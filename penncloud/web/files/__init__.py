@@ -1,15 +1,17 @@
 """Files in the browser.
 
 - `_folders.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content
+- `_entries.py`: files and folders in pages and JSON
 - `_addresses.py`: `/f/OWNER/ID`, the address that works for everybody with access, and asking for access
-- `_actions.py`: the actions at `/file/...`
-- `_previews.py`: thumbnails and the viewer
+- `_actions.py`, `_arguments.py`: the actions at `/file/...`
+- `_previews.py`, `_office.py`: thumbnails and the viewer
 - `documents`: the editor in which people write together
 - `_notes.py`: the plain editor for text files, and their endpoints in the JSON API
 - `_live.py`: live updates of shared folders
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
+- `_link_cookies.py`: the proof that a link's password was entered
 - `_shared_by_me.py`: the list of a user's shares and links
 - `_teams_api.py`: activity and team folders in the JSON API
 - `_zip.py`: downloads of folders and selections

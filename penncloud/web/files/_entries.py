@@ -301,7 +301,7 @@ def with_error_responses(function: _Route) -> _Route:
 
 @frozen
 class NameWarning:
-    """The warning of pages that have put `photos` beside `Photos`. Without a `text`, there is none.
+    """Warns that a page has put `photos` beside `Photos`. An empty `text` means no warning.
 
     Scripts get it as `warning` in the answer. A plain form leads to a page whose address names the entry.
     """

@@ -1,4 +1,7 @@
-"""Whose mailbox a request means: the user's below `/mail`, and that of a group below `/mail/@GROUP`."""
+"""Finds the mailbox of a request: the user's below `/mail`, and that of a group below `/mail/@GROUP`.
+
+The topic `mailbox:GROUP` reports the changes in the mailbox of a group.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,7 @@
 - `_previews.py`: previews of files, and avatars
 - `_files.py`, `_uploads.py`, `_trash.py`, `_search.py`: WebDAV with additions, uploads in chunks, trash and
   versions, searches
+- `_conditions.py`: the conditions of searches
 - `_paging.py`: listings in pages
 - `_direct.py`: addresses of files for video players
 - `_push.py`: a WebSocket that tells clients of changes

@@ -1,4 +1,7 @@
-"""People: `_profile` and `_api` change and show profiles, `_field` serves the field for choosing them."""
+"""People: `_profile` and `_api` change and show profiles, `_field` serves the field for choosing them.
+
+`_presence` has the topics that tell who is online.
+"""
 
 from __future__ import annotations
 

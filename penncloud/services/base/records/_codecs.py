@@ -1,6 +1,6 @@
 """The types of values, and of the variable parts in the names of columns.
 
-An `Identity` is a stored user or group, which a later owner of the same name does not match.
+One of them, `Identity`, is a stored user or group, which a later owner of the same name does not match.
 The first owner of a name has that name as its identity, so all cells of earlier releases have identities.
 Each release of the name makes a random *tag*, and the next owner is `NAME#TAG`. No clock is involved.
 

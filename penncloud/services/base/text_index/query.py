@@ -165,7 +165,7 @@ def snippet(text: str, query: SearchQuery) -> str:
 
 
 def _spans(text: str, query: SearchQuery) -> list[tuple[int, int]]:
-    # Folding changes the length, so each character is folded by itself.
+    # Folding changes the length, so each character is folded separately.
     characters = [fold(each) for each in text]
     folded, ends = "".join(characters), list(accumulate(map(len, characters)))
     return sorted(

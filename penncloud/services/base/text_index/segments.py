@@ -1,10 +1,11 @@
 """Segments of a search index: sorted terms, each with the documents that contain it.
 
+A term is any short text, mostly a word. An index looks up ranges of terms.
+
 A segment covers some documents and is never changed. Its documents are numbered from 0, newest first.
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 
 Terms are stored in blocks. Each block has a second cell with only its terms, for searches within words.
-A term is any short text, mostly a word. An index looks up ranges of terms.
 """
 
 from __future__ import annotations

@@ -3,5 +3,6 @@
 - `components`, `times`, `zones`, `zone_definitions`: lines, times, and reading and writing time zones
 - `rules`, `series`, `series_changes`: repetition; the occurrences of an event; changing them
 - `fields`, `alarms`: the fields of an event's form; the alarms of each user
+- `links`, `todos`: attachments and meeting rooms; tasks
 - `line_repairs`, `value_repairs`: corrections of what other programs write
 """

@@ -45,7 +45,7 @@ _WEEKDAY: Final = re.compile(r"([+-]?[0-9]{1,2})?(MO|TU|WE|TH|FR|SA|SU)")
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,10}")
 _MAX_CHARACTERS: Final = 4000
 # The parts with which a rule for the 29th, 30th or 31st takes the last day of a shorter month. A plain rule
-# leaves such a month out, and few apps know SKIP (RFC 7529). These rules name their day, so a series whose
+# skips that month, and few apps know SKIP (RFC 7529). These rules name their day, so a series whose
 # start has moved to 28 February returns to that day in March.
 _MONTH_ENDS: Final = {
     ("MONTHLY", 29): {"BYMONTHDAY": "28,29", "BYSETPOS": "-1"},

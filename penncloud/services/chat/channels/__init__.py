@@ -3,5 +3,6 @@
 - `channels`, `overview`: creating, finding and changing them; their form in lists and in the API
 - `membership`: followers, stored webhooks, and the successors of managers
 - `lists`: a user's channels with read positions and levels
+- `threads`: the threads that a user follows
 - `unread`, `notifications`: the counts that open pages show; which notifications are still new
 """

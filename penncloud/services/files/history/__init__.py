@@ -1,1 +1,1 @@
-"""The history of files: earlier `versions`, the `trash`, and the `recent` uploads."""
+"""The history of files: earlier `versions`, the `trash`, their `sizes`, and the `recent` uploads."""

@@ -3,8 +3,8 @@
 It names the owner and the id, so it survives renames and moves within the files of that owner. It gives no
 right: each user reaches the entry through the user's own files, shares and team folders.
 
-One row tells who has the files of deleted owners, so that their addresses keep working.
-A name that was used again can have several heirs. Only its digest stays.
+An address also survives the deletion of its owner, because one row names the heir of the files.
+A name that was used again can have several heirs. The row keeps only a digest of the name.
 """
 
 from __future__ import annotations

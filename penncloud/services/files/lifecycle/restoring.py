@@ -2,6 +2,8 @@
 
 A file or folder is recognized by its id, also if it was renamed or moved, and otherwise by its path. A text
 file comes back with the comments, the pictures and the unsaved edits of its document.
+
+This module also finds the blobs that a backup must contain for that.
 """
 
 from __future__ import annotations

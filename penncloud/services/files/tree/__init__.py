@@ -6,4 +6,5 @@
 - `lookups`, `paths`, `path_hints`: doing much with one request
 - `upload_turns`: the order of uploads to one name
 - `reading`: the bytes of a file
+- `document_marks`: the cells that connect files with their documents
 """

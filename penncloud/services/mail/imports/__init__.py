@@ -3,11 +3,13 @@
 - `source`: interface of all sources of mail
 - `imap`: the source for an account on an IMAP server
     - `exchange`: finds the items that are not mail
+    - `imapclient_internals`: the private name of IMAPClient that we use
 - `files`: the source for files, directories and archives
-    - `formats.file_tree`, `formats.compression`: read their bytes
+    - `services.formats.archives`, `services.formats.compression`: read their bytes
     - `layout`, `formats`: find the folders and the files with mail
     - `mbox`, `mbox_splitter`, `message_files`, `emlx`, `readpst`: read the messages
     - `status_fields`, `gmail_labels`, `gmail_languages`: read flags and labels in their headers
+- `upload`: the source for one uploaded file
 - `folder_names`, `outlook_names`: folders of other systems and the corresponding ones of PennCloud
 - `importer`: adds the messages of a source to a mailbox
 """

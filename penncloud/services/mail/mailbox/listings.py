@@ -4,7 +4,7 @@ A job stores the listing of each folder with the search index, and a server keep
 Before each use, a listing is brought up to date with the log of changes and with the messages behind its last
 UID. So one that is old or missing only takes more time.
 
-The unread counts of webmail exclude messages that are marked as deleted.
+Listings also correct webmail's unread counts, which exclude messages that are marked as deleted.
 The counter `unread` includes them, as IMAP requires. `unread-kept` does not, but servers of 0.4 do not write
 it. So it is never shown, and only saves a read: if it is as new as the other one and equal to it, there is
 nothing to subtract. Otherwise the listing tells what to subtract. If our change follows one of 0.4, the

@@ -66,7 +66,7 @@ def contains_parts(message: bytes, part: mime.Part) -> bool:
 
 
 def to_mime(message: bytes, part: mime.Part) -> bytes:
-    """Return an entity with the parts in `part`. If there are none, it contains the text."""
+    """Return a MIME entity with the parts embedded in `part`, or with its text if it has no parts."""
     content = mime.content(message, part)
     declared = part.headers.raw("content-type") or b""
     is_multipart = declared or _FIRST_DELIMITER.match(content)

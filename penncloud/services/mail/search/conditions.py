@@ -57,7 +57,7 @@ class InFolder:
 
 @frozen
 class InState:
-    """The message is in a state of `flags.read_flags`."""
+    """The message is in a state of `searcher._read_flags`."""
 
     state: str
 

@@ -8,15 +8,15 @@ A reference is released after its entry has been deleted. The mutation that dele
 that an interrupted release is repeated. Releasing the last reference deletes the body.
 
 References are named cells, because adding or deleting one twice is harmless, whereas a counter would be wrong
-after a crash. Intents are checked after a day, and tombstones are kept for a month.
+after a crash. Intents are checked after a day.
 
-Tombstones stop writers that are slower than the collector from referring to a deleted body.
+A writer can also be slower than the collector, and must not refer to a deleted body then.
 The body of a message and the references to it are in different rows. Before the garbage collector deletes a
 body because its writer seems to have crashed, it puts a tombstone `given-up/MESSAGE` into each row that the
 message was written for, and then checks whether the row refers to the message. A mutation that adds a
 reference requires that there is no tombstone. So either the collector finds the reference and keeps the body,
 or the reference is not added and the sender is asked to send the message again. This does not depend on
-clocks.
+clocks. Tombstones are kept for a month.
 """
 
 from __future__ import annotations

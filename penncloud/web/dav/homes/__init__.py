@@ -4,4 +4,5 @@
 - `tree`, `properties`: a user's home with its collections, and the objects in them
 - `reports`: multiget, sync-collection, and the frame of queries
 - `filters`: the conditions of queries on properties and parameters
+- `names`: namespaces, addresses and small elements
 """

@@ -1,6 +1,6 @@
 """Applies updates one at a time, and notes who has inserted and deleted each piece of the text.
 
-Long unchanged pieces are folded, so that the changes around them are near each other.
+In the result, long unchanged pieces are folded, so that the changes around them are near each other.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Divides the changes of a document into states, without applying them.
+"""Divides the changes of a document into states without applying them, and thins out old states.
 
 The size of a history is bounded, so it keeps fewer old states than new ones.
 """
