@@ -6,7 +6,7 @@
     python -m bench.day --keep DIR --against 233cdc49    # also an earlier commit, with the same clients
 
 Each user has a mail program in IMAP IDLE and a sync client, and every tenth one a browser. First they
-connect, as after a restart. Then they send the mix that docs/reference/benchmarks.md describes. At last the jobs
+connect, as after a restart. Then they send the mix of docs/reference/benchmarks.md. At last the jobs
 run that this has requested for some minutes later. All users have the same address, as in an office. Every
 answer is checked; the exit code is 1 if one is wrong or missing.
 """
