@@ -298,7 +298,7 @@ class KeyValueProtocol(LineReceiver):
         """Execute a request that is no mutation. The Deferred never fails."""
         try:
             if type(request) is Get and not trace_id:  # This saves 8 % of its processor time.
-                result = self._router.read(request)
+                result = self._router.get(request)
             else:
                 with tracing.context(trace_id):
                     result = self._route(request)

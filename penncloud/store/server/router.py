@@ -40,13 +40,6 @@ from penncloud.store.wire.messages import (
 STOPPING_RETRY_MS: Final = 100
 # The same when the disk has failed, and the server is about to stop.
 FAILED_RETRY_MS: Final = 1000
-# The reads of one tablet: their kind in `counts`, and their method.
-_READS: Final[dict[type[Read], tuple[str, Callable[[Tablet, Any], ReadResult]]]] = {
-    Get: ("get", Tablet.get),
-    GetMany: ("get", Tablet.get_many),
-    Scan: ("scan", Tablet.scan),
-    ScanTablet: ("scan", Tablet.scan_all),
-}
 
 
 class RequestRouter:
@@ -67,6 +60,13 @@ class RequestRouter:
         self.is_stopping = False
         # Number of requests since the start, by kind.
         self.counts = {"get": 0, "mutate": 0, "scan": 0}
+        self._reads: dict[type[Read], Callable[[Any], ReadResult]] = {
+            Get: self.get,
+            GetMany: self.get_many,
+            Scan: self.scan,
+            ScanTablet: self.scan_tablet,
+            Stamps: self.stamps,
+        }
 
     @property
     def served_tablets(self) -> list[Tablet]:
@@ -91,19 +91,9 @@ class RequestRouter:
     # -- requests -----------------------------------------------------------------------------
 
     def read(self, request: Read) -> ReadResult:
-        if isinstance(request, Stamps):
-            return self._stamps(request)
-        kind, execute = _READS[type(request)]
-        self.counts[kind] += 1
-        if isinstance(request, ScanTablet):
-            driver = self._replicas.drivers.get(request.tablet)
-        else:
-            driver = self._find(request.row)
-        if driver is None or not driver.tablet.is_serving or self.is_stopping:
-            return self._refuse(driver)
-        return execute(driver.tablet, request)
+        return self._reads[type(request)](request)
 
-    def _stamps(self, request: Stamps) -> ReadResult:
+    def stamps(self, request: Stamps) -> ReadResult:
         self.counts["get"] += 1
         by_driver: dict[ReplicaDriver | None, list[bytes]] = {}
         for row in request.rows:
@@ -129,6 +119,20 @@ class RequestRouter:
                     collect(result, rows)
         return gatherResults(waiting).addCallback(reply) if waiting else reply()
 
+    def get(self, request: Get) -> ReadResult:
+        self.counts["get"] += 1
+        driver = self._find(request.row)
+        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
+            return driver.tablet.get(request)
+        return self._refuse(driver)
+
+    def get_many(self, request: GetMany) -> ReadResult:
+        self.counts["get"] += 1
+        driver = self._find(request.row)
+        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
+            return driver.tablet.get_many(request)
+        return self._refuse(driver)
+
     def mutate(self, mutation: Mutation, request_id: RequestId | None, respond: Respond) -> None:
         """Execute a mutation. `respond` is called once, with the reply."""
         # While the queue is emptied, a reply can lead to the next mutation, which must wait for the others.
@@ -146,6 +150,20 @@ class RequestRouter:
             respond(Busy(FAILED_RETRY_MS))
         else:
             driver.tablet.mutate(mutation, request_id, respond)
+
+    def scan(self, request: Scan) -> ReadResult:
+        self.counts["scan"] += 1
+        driver = self._find(request.row)
+        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
+            return driver.tablet.scan(request)
+        return self._refuse(driver)
+
+    def scan_tablet(self, request: ScanTablet) -> ReadResult:
+        self.counts["scan"] += 1
+        driver = self._replicas.drivers.get(request.tablet)
+        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
+            return driver.tablet.scan_all(request)
+        return self._refuse(driver)
 
     def watch(self, request: Watch, watcher: Watcher) -> Reply:
         driver = self._find(request.row)

@@ -22,8 +22,6 @@ TOO_LARGE: Final = f"a value can have at most {MAX_VALUE_BYTES} bytes"
 WRONG_SIZE: Final = "a value does not end where its size says"
 # Smaller pieces of a value are joined at once, because each piece needs additional memory.
 _MIN_PIECE_BYTES: Final = 4096
-# Any bytes but CRLF, up to the next `;`.
-_FIELD: Final = rb"[^;\r]*(?:;|(?:\r(?!\n)[^;\r]*)+;)"
 
 
 class FramingError(Exception):
@@ -53,7 +51,7 @@ def parse_size(text: bytes) -> int:
 
 def before_value(counts: Mapping[bytes, int]) -> re.Pattern[bytes]:
     """Return the pattern of a line up to its value. `counts` has the number of fields after each command."""
-    heads = [re.escape(command) + b";" + _FIELD * count for command, count in counts.items()]
+    heads = [re.escape(command) + b";" + b"[^;]*+;" * count for command, count in counts.items()]
     return re.compile(b"|".join(heads))
 
 
@@ -81,7 +79,7 @@ class _PartialLine:
 class Decoder(Generic[_T]):
     """Decodes a stream of messages. Subclasses set the two attributes, and change them within a message."""
 
-    # Matches the next line up to its value, if it has one.
+    # Matches the next line up to its value, if it has one. A match that contains CRLF does not count.
     _before_value: re.Pattern[bytes]
     # Gets the fields and the value of that line, and returns the message if this is its last line.
     # Raises ValueError, FramingError.
@@ -128,9 +126,12 @@ class Decoder(Generic[_T]):
         size = len(data)
         start = 0 if self._partial is None else self._continue_line(self._partial, data, 0)
         while start < size and self._partial is None:
-            has_value = self._before_value.match(data, start)
-            end = has_value.end() - 1 if has_value else data.find(b"\r\n", start)
-            if end < 0:
+            head = self._before_value.match(data, start)
+            head_end = head.end() if head else size
+            end = data.find(b"\r\n", start, head_end)
+            if has_value := head and end < 0:
+                end = head_end - 1
+            elif end < 0:
                 _check_length(data[start:-1])  # The last byte may be the first one of CRLF.
                 break
             if end - start > MAX_HEADER_BYTES:

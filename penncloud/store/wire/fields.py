@@ -13,6 +13,10 @@ _QUOTED: Final = [chr(byte) if byte in _SAFE else f"%{byte:02X}" for byte in ran
 _PERCENT: Final = ord("%")
 _INVALID_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 _MAX_DIGITS: Final = 19
+# Most rows and columns are short, and have nothing to decode.
+_is_plain_name: Final = re.compile(
+    b"[%b]{1,%d}" % (re.escape(_SAFE), min(MAX_ROW_BYTES, MAX_COL_BYTES))
+).fullmatch
 
 
 class InvalidField(ValueError):
@@ -68,10 +72,14 @@ def parse_name(text: bytes, limit: int, kind: str, can_be_empty: bool = False) -
 
 
 def parse_row(text: bytes) -> bytes:
+    if _is_plain_name(text):
+        return text
     return parse_name(text, MAX_ROW_BYTES, "row")
 
 
 def parse_col(text: bytes) -> bytes:
+    if _is_plain_name(text):
+        return text
     return parse_name(text, MAX_COL_BYTES, "column")
 
 

@@ -100,7 +100,7 @@ _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 
 _REPLY_BEFORE_VALUE = before_value({b"+VAL": 2, b"-MISMATCH": 2})
 # Two printable names and three numbers. A page has many cells, so the pattern checks their fields at once.
-_CELL_BEFORE_VALUE = re.compile(rb"[ -:<-~]*;" * 2 + rb"[0-9]{1,19};" * 3)
+_CELL_BEFORE_VALUE = re.compile(rb"[ -:<-~]*+;" * 2 + rb"[0-9]{1,19};" * 3)
 
 
 def _reply_without_value(line: list[bytes]) -> Reply:
