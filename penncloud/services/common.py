@@ -28,7 +28,7 @@ from penncloud.services.base.search import Search
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.administration import MAX_KEPT_BYTES, UserAdministration
-from penncloud.services.identity.cloud_settings import CloudSettings, Meetings
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
@@ -39,6 +39,7 @@ from penncloud.services.identity.logins.passkeys import Passkeys
 from penncloud.services.identity.logins.revocation import Revocations
 from penncloud.services.identity.logins.sessions import Sessions
 from penncloud.services.identity.logins.ways_in import WaysIn
+from penncloud.services.identity.meetings import Meetings
 from penncloud.services.identity.oidc.links import OidcLinks
 from penncloud.services.identity.people import Locales, People
 from penncloud.services.identity.presence import Presence

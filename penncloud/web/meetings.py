@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.identity.cloud_settings import NoMeetingService
+from penncloud.services.identity.meetings import NoMeetingService
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest

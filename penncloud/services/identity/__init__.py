@@ -2,7 +2,7 @@
 
 - Stored: `rows`, and `credentials` for the secrets in the row of an account.
 - Owners: `accounts`, `passwords`, `groups`; `user_names` reads their names as they are typed.
-- For features: `grants`, `audiences`, `quotas`, `people` with their `profiles`, and `presence`.
+- For features: `grants`, `audiences`, `quotas`, `people` with their `profiles`, `presence`, and `meetings`.
 - For administrators: `administration` (the use cases), `invitations`, `public_links`, `cloud_settings`.
 - Getting in: `logins` and `oidc`.
 - Helpers: `meeting_address` for the settings, `regions` for profiles, `zxcvbn_internals` for passwords.

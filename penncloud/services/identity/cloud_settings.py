@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 import math
-from collections.abc import Callable
 from typing import Final, Literal, TypedDict, Unpack, get_args
 
 import msgspec
-from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import trc
 from penncloud.platform.text.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -32,8 +28,6 @@ _DEADLINE_S: Final = 1.0
 
 SignUp = Literal["open", "invitation", "closed"]
 SIGN_UP_MODES: Final[tuple[SignUp, ...]] = get_args(SignUp)
-
-_ROOM_BYTES: Final = 16
 
 
 class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -168,38 +162,6 @@ class CloudSettings:
         )
         self._read_at, self._is_available = self._now(), True
         return self._kept, [slot.if_unchanged(), service.if_unchanged(), language.if_unchanged()]
-
-
-class NoMeetingService(PennCloudError):
-    """The settings name no meeting service."""
-
-
-@frozen
-class Meetings:
-    """Rooms at the meeting service that the settings name, such as a Jitsi server.
-
-    Such a service opens a room for any name at the end of its address. So the cloud only invents names, and
-    never contacts it.
-    """
-
-    _settings: CloudSettings
-    _entropy: Callable[[int], bytes]
-
-    async def is_offered(self) -> bool:
-        """Return whether pages should offer a room, according to the settings that this process keeps."""
-        await self._settings.refresh()
-        return self._settings.seems_to_have_meetings
-
-    async def new_room(self) -> str:
-        """Return an unguessable address for a new room. Raises NoMeetingService and Unavailable."""
-        service = (await self._settings.stored()).meeting_service
-        if not service:
-            raise NoMeetingService(
-                tr("No meeting service is set up. An administrator can name one.")
-            )
-        # Jitsi ignores the case of a name.
-        name = base64.b32encode(self._entropy(_ROOM_BYTES)).decode().rstrip("=").lower()
-        return service + name
 
 
 def _describe(old: Settings, settings: Settings) -> str:

@@ -17,7 +17,8 @@ from penncloud.platform.i18n import Wording, tr, translate, wording_of
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.services.common import Common
-from penncloud.services.identity.logins.sessions import Session, device_label
+from penncloud.services.identity.logins.device_labels import device_label
+from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.push.protocol import Subscription
 
 DEVICES: Final = RowKind("push/{owner}", "The devices of a user that get push messages.")

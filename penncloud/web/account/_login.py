@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.identity.accounts import Account, get_account
-from penncloud.services.identity.logins.sessions import describe_device
+from penncloud.services.identity.logins.device_labels import describe_device
 from penncloud.services.identity.logins.two_factor import PENDING_LOGIN_S
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.web.core.application import see_other

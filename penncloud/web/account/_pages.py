@@ -13,7 +13,7 @@ from penncloud.services.identity.accounts import AccountChanged, BadName, Invali
 from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.logins.app_passwords import TooManyPasswords
-from penncloud.services.identity.logins.sessions import device_label
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.regions import region_label

@@ -8,8 +8,8 @@ from typing import Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.logins.device_labels import describe_device, device_label
 from penncloud.services.identity.logins.passkeys import InvalidPasskey
-from penncloud.services.identity.logins.sessions import describe_device, device_label
 from penncloud.services.identity.logins.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.account._login import DEVICE_COOKIE, LoginSteps, trusted_cookie
 from penncloud.web.core.application import see_other

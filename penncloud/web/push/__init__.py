@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.services.identity.logins.sessions import device_label
+from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.push.client import PushFailed
 from penncloud.services.push.devices import ListedDevice, NoSuchDevice, device_id
 from penncloud.services.push.feature import PushFeature

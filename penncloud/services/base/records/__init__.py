@@ -22,18 +22,15 @@ from penncloud.services.base.records._codecs import (
     INTEGER,
     MARK,
     TEXT,
-    UNKNOWN,
     Codec,
-    Identity,
     digest,
     digits,
     hex_digits,
-    identity_of,
     json_of,
     msgpack_of,
-    name_of,
 )
 from penncloud.services.base.records._columns import Column, Columns, Record, Slot, Span
+from penncloud.services.base.records._identities import UNKNOWN, Identity, identity_of, name_of
 from penncloud.services.base.records._kinds import USED, Layout, RowKind
 from penncloud.services.base.records._logs import ChangeLog, LogExpired
 from penncloud.services.base.records._rows import WHOLE_ROW, Loaded, ReadOnlyRow, Records, Row

@@ -1,12 +1,4 @@
-"""The types of values, and of the variable parts in the names of columns.
-
-One of them, `Identity`, is a stored user or group, which a later owner of the same name does not match.
-The first owner of a name has that name as its identity, so all cells of earlier releases have identities.
-Each release of the name makes a random *tag*, and the next owner is `NAME#TAG`. No clock is involved.
-
-A cell that can outlast the owner whom it names has an `Identity`. Get one from `find_identity`, and show it
-with `People.identify`. A cell can have a plain name only if the deletion of the owner removes it.
-"""
+"""The types of values, and of the variable parts in the names of columns."""
 
 from __future__ import annotations
 
@@ -14,16 +6,12 @@ import hashlib
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Generic, Literal, NewType, TypeVar
+from typing import Final, Generic, Literal, TypeVar
 
 import msgspec
 from attrs import frozen
 
 from penncloud.platform.text.msgspec_texts import plain_text
-
-Identity = NewType("Identity", str)
-# The default of a field that earlier releases have not stored.
-UNKNOWN: Final = Identity("")
 
 _T = TypeVar("_T")
 
@@ -89,12 +77,3 @@ COUNTER: Final[Codec[int]] = Codec("counter", INTEGER.encode, int)
 HEX: Final = hex_digits(16)
 # A cell that tells something by existing, see `Column.mark`.
 MARK: Final[Codec[Literal[True]]] = Codec("empty", lambda _: b"", lambda _: True)
-
-
-def identity_of(name: str, tag: str) -> Identity:
-    return Identity(f"{name}#{tag}" if tag else name)
-
-
-def name_of(identity: Identity) -> str:
-    """Return the name that the owner has or had. It can be somebody else's by now."""
-    return identity.partition("#")[0]

@@ -29,7 +29,6 @@ from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.environment import Environment
-from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.records import Row
 from penncloud.services.formats import base64url
@@ -67,29 +66,6 @@ _CACHE_BYTES: Final = 16_000_000
 # a while.
 _CACHED_DEADLINE_S: Final = 2.0
 _RETRY_STORE_S: Final = 5.0
-
-# The first match counts: browsers also contain the names of others.
-_BROWSERS: Final = (
-    ("Edg", "Edge"),
-    ("OPR/", "Opera"),
-    ("SamsungBrowser", "Samsung Internet"),
-    ("Firefox/", "Firefox"),
-    ("FxiOS", "Firefox"),
-    ("Chrome/", "Chrome"),
-    ("CriOS", "Chrome"),
-    ("Safari/", "Safari"),
-)
-_SYSTEMS: Final = (
-    ("Android", "Android"),
-    ("iPhone", "iPhone"),
-    ("iPad", "iPad"),
-    ("Windows", "Windows"),
-    ("Mac OS X", "macOS"),
-    ("CrOS", "ChromeOS"),
-    ("Linux", "Linux"),
-)
-
-_UNKNOWN: Final = tr("Unknown device")
 
 
 @define
@@ -309,20 +285,3 @@ def _session(
         is_admin=record.administrator or name == ADMIN,
         profile=profile,
     )
-
-
-def describe_device(user_agent: str) -> str:
-    """Return a name by which users know a browser, such as "Firefox on Linux". It is stored in English."""
-    browser = next((name for mark, name in _BROWSERS if mark in user_agent), "")
-    system = next((name for mark, name in _SYSTEMS if mark in user_agent), "")
-    if browser and system:
-        return f"{browser} on {system}"
-    return browser or system or user_agent.partition("/")[0][:40] or "Unknown device"
-
-
-def device_label(stored: str) -> str:
-    """Return the message for a name such as "Firefox on Linux"."""
-    browser, _, system = stored.partition(" on ")
-    if system:
-        return tr("{browser} on {system}", browser=browser, system=system)
-    return _UNKNOWN if stored in ("", _UNKNOWN) else stored

@@ -1,0 +1,45 @@
+"""Rooms at the meeting service that the administrator has named, such as a Jitsi server.
+
+Such a service opens a room for any name at the end of its address. So the cloud only invents names, and
+never contacts it.
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.services.identity.cloud_settings import CloudSettings
+
+_ROOM_BYTES: Final = 16
+
+
+class NoMeetingService(PennCloudError):
+    """The settings name no meeting service."""
+
+
+@frozen
+class Meetings:
+    _settings: CloudSettings
+    _entropy: Callable[[int], bytes]
+
+    async def is_offered(self) -> bool:
+        """Return whether pages should offer a room, according to the settings that this process keeps."""
+        await self._settings.refresh()
+        return self._settings.seems_to_have_meetings
+
+    async def new_room(self) -> str:
+        """Return the address of a room that nobody can guess. Raises NoMeetingService and Unavailable."""
+        service = (await self._settings.stored()).meeting_service
+        if not service:
+            raise NoMeetingService(
+                tr("No meeting service is set up. An administrator can name one.")
+            )
+        # Jitsi ignores the case of a name.
+        name = base64.b32encode(self._entropy(_ROOM_BYTES)).decode().rstrip("=").lower()
+        return service + name
