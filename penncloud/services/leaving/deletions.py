@@ -223,7 +223,7 @@ class Deletions:
             texts.append(
                 tr(
                     "{name} is the only member of {groups}. Mail to a group without members is refused, "
-                    "and an heir does not become a member.",
+                    "and the new owner does not become a member.",
                     name=name,
                     groups=", ".join(emptied),
                 )

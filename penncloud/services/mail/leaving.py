@@ -104,7 +104,7 @@ class MailTransfer:
             raise BadFolder(
                 tr(
                     "with those of {leaver}, {heir} would have {number} mail folders, but a mailbox can "
-                    "have at most {limit}; choose another heir",
+                    "have at most {limit}; choose somebody else",
                     leaver=self._leaver.name,
                     heir=heir.name,
                     number=Number(len(names), has_commas=True),

@@ -30,7 +30,7 @@ _PROBE_DEADLINE_S: Final = 2.0
 _DONE: Final = {
     "password-changed": tr("Password changed. All other devices have been logged out."),
     "revoked": tr(
-        "Password changed. All other ways into your account have ended, except second factors."
+        "Password changed. All other access to your account has ended, except second factors."
     ),
     "app-password-deleted": tr("App password deleted."),
     "linked": tr("Your account is linked."),

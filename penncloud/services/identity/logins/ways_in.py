@@ -34,7 +34,7 @@ from penncloud.store.table import StorageFailed, Table, Unavailable
 _NOT_YOURS: Final = tr("Not yours? Open this to remove it, and change your password.")
 ANNOUNCE: Final = JobKind(
     "announcement",
-    "Tells a user of the ways in that were added while notifications were unavailable.",
+    "Tells a user of access that was added while notifications were unavailable.",
     delay_s=2 * MARGIN_S,
 )
 _UNANNOUNCED: Final = USER_ROWS.columns(

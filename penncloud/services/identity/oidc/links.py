@@ -270,7 +270,7 @@ class OidcLinks:
         old = await account_for(self._table, name, requester)
         account = await self._replace_link(actor, old, link)
         title = tr("New link to {subject}", subject=link.label or link.subject)
-        text = tr("Not yours? Change your password here, and end all other ways in.")
+        text = tr("Not yours? Change your password here, and end all other access.")
         await self._ways_in.announce(name, title, "/account#oidc", text)
         return account
 
