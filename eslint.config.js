@@ -3,11 +3,38 @@ import globals from "globals";
 
 // Scripts that are older than this check are exempt from it. Do not add to this list.
 const exempt = `
-  admin avatar compose copy early-events editor files
-  files/details files/dialogs files/drop files/listing files/share files/thumbnails
-  files/transfers files/trash files/uploads http mail-changes mail-drag mail-list mail-queue
-  mail-shortcuts mail message-frame message-text page passkeys pdf-pages
-  reading-pane recipients select-all sizes times viewer
+  account/passkeys
+  admin/admin
+  admin/mail-queue
+  core/copy
+  core/early-events
+  core/http
+  core/page
+  core/select-all
+  core/sizes
+  core/times
+  files/details
+  files/dialogs
+  files/drop
+  files/files
+  files/listing
+  files/share
+  files/thumbnails
+  files/transfers
+  files/trash
+  files/uploads
+  mail/changes
+  mail/compose
+  mail/drag
+  mail/editor
+  mail/list
+  mail/mail
+  mail/message-frame
+  mail/message-text
+  mail/reading-pane
+  mail/shortcuts
+  viewer/pdf-pages
+  viewer/viewer
 `;
 
 export default [

@@ -68,4 +68,4 @@ class DescriptorTests(SynchronousTestCase):
 
 class StaticTests(SynchronousTestCase):
     def test_static_files_are_found(self) -> None:
-        self.assertTrue((Path(static_dir()) / "js" / "page.js").is_file())
+        self.assertTrue((Path(static_dir()) / "js" / "core" / "page.js").is_file())

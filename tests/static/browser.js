@@ -249,9 +249,9 @@ class Tab {
     this.user.tabs.delete(this);
   }
 
-  /** Return the exports of a file of static/, such as "js/http.js", as the page has them. */
+  /** Return the exports of a file of static/, such as "js/core/http.js", as the page has them. */
   async import(name) {
-    return (await this.#import(new URL(`../${name}`, this.document.querySelector("script[src$='/page.js']").src).href)).namespace;
+    return (await this.#import(new URL(`../../${name}`, this.document.querySelector("script[src$='/page.js']").src).href)).namespace;
   }
 
   /** Run the page's timeouts of `delayMs` now. Wait for one, if there is none yet. */

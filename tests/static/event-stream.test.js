@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { EventStream } from "../../static/js/event-stream.js";
+import { EventStream } from "../../static/js/core/event-stream.js";
 
 /**
  * Return the seconds at which a stream without pulses tries to connect, if no attempt is answered.

@@ -286,7 +286,7 @@ test("results appear while typing, and a late refresh does not replace them", as
   await isAt(tab, "/mail/search?q=in%3Ainbox+gard");
   await hasRows(tab, "Garden party");
   const held = tab.hold(/gard$/);
-  const refreshed = (await tab.import("js/mail-list.js")).refresh();
+  const refreshed = (await tab.import("js/mail/list.js")).refresh();
   await eventually(() => assert.ok(held.count));
   await tab.fill(field, "nothing");
   await tab.says("No messages found");

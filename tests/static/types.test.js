@@ -12,9 +12,9 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SCRIPTS = {
   "right.js": `
     import { EditorView } from "../vendor/editor/libraries.mjs";
-    import { request } from "./http.js";
-    import { tr } from "./i18n.js";
-    import { act, showNotice } from "./notice.js";
+    import { request } from "./core/http.js";
+    import { tr } from "./core/i18n.js";
+    import { act, showNotice } from "./core/notice.js";
     /** @param {string} text */
     export const send = (text) => request("/", { method: "POST", body: text, isRepeatable: EditorView });
     act({ apply() {}, revert() {}, send: () => send(tr("Text")) });

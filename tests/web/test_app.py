@@ -32,7 +32,7 @@ class AppTests(ApiCase):
         )
         self.assertEqual(answer.header("cache-control"), "no-store")
         settings = json.loads(re.match(r"const SETTINGS = (.*);\n", answer.text)[1])
-        self.assertIn(settings["version"], self.frontend.context.static_url("js/page.js"))
+        self.assertIn(settings["version"], self.frontend.context.static_url("js/core/page.js"))
         used = re.findall(r'"(/static/[^"]*)"', settings["offlinePage"])
         self.assertEqual(set(used), set(settings["offlineFiles"]))
         for url in used:

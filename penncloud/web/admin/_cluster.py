@@ -1,7 +1,7 @@
 """Admin pages: servers, tablets, cells, actions on servers, and adding a machine.
 
 Each action has a confirmation page that describes its effect. Destructive actions require to type the
-server's name. The pages work without scripts; `js/admin.js` updates the table of servers.
+server's name. The pages work without scripts; `js/admin/admin.js` updates the table of servers.
 """
 
 from __future__ import annotations

@@ -53,7 +53,7 @@ MAX_PER_SESSION: Final = 6
 # Ten devices. Otherwise one account could use all streams.
 MAX_PER_ACCOUNT: Final = 60
 MAX_STREAMS: Final = 3000
-# Also in static/js/event-stream.js.
+# Also in static/js/core/event-stream.js.
 MAX_TOPICS: Final = 32
 # Pause before another attempt to read from the store.
 _RETRY_S: Final = 1.0

@@ -17,7 +17,7 @@ from penncloud.services.identity.people import People
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import browser_zone, reader_zone
 
-# Scripts get the plural form of each number below this, see `static/js/i18n.js`.
+# Scripts get the plural form of each number below this, see `static/js/core/i18n.js`.
 _PLURALS: Final = 200
 
 

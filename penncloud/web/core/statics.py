@@ -77,7 +77,7 @@ class Statics:
         self.version = digest.hexdigest()[:16]
 
     def url(self, name: str) -> str:
-        """Return the address of a file, for example `js/page.js`. Raises KeyError."""
+        """Return the address of a file, for example `js/core/page.js`. Raises KeyError."""
         if name not in self._files:
             raise KeyError(f"no static file {name}")
         return f"/static/{self.version}/{name}"

@@ -1,6 +1,6 @@
 """The user's time zone, and the times that users choose in it with the macro of `later.html`.
 
-The zone is the one in the profile, or the one that `static/js/times.js` reports in a cookie.
+The zone is the one in the profile, or the one that `static/js/core/times.js` reports in a cookie.
 """
 
 from __future__ import annotations

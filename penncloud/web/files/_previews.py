@@ -1,7 +1,7 @@
 """Previews of files: thumbnails, and the viewer.
 
 The viewer has the address of the file with `?preview=1`. It is a page; scripts show it over the list of files
-(`js/viewer.js`). With `&version=NUMBER`, it shows an earlier content of the file.
+(`js/viewer/viewer.js`). With `&version=NUMBER`, it shows an earlier content of the file.
 """
 
 from __future__ import annotations

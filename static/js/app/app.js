@@ -1,7 +1,7 @@
 // What every page does for the installed app: the service worker, the push subscription, and files that other apps have shared.
 
-import { userName } from "../http.js";
-import { language } from "../i18n.js";
+import { userName } from "../core/http.js";
+import { language } from "../core/i18n.js";
 import { forgotten, SHARED_SEEN } from "./privacy.js";
 import { CHOSEN_CHANNEL, waitingItems } from "./shared-items.js";
 

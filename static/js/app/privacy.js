@@ -3,7 +3,7 @@
 // It runs before the other scripts of a page. The header Clear-Site-Data cannot do all of this: it would also remove the service
 // worker, and a photo that is shared before the login would be lost.
 
-import { sessionName, userName } from "../http.js";
+import { sessionName, userName } from "../core/http.js";
 import { removeItems, waitingItems } from "./shared-items.js";
 
 const USER = "user"; // whose data a storage has

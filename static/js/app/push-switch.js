@@ -1,7 +1,7 @@
 // The buttons that turn push messages on and off in this browser.
 
-import { RequestFailed } from "../http.js";
-import { tr } from "../i18n.js";
+import { RequestFailed } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 import { pushState, subscribeToPush, unsubscribeFromPush } from "./push.js";
 
 const root = document.querySelector("[data-push]");

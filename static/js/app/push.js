@@ -1,7 +1,7 @@
 // The subscription of this browser to push messages. The server ties it to the session.
 
-import { getJson, postJson, request, sessionName } from "../http.js";
-import { language } from "../i18n.js";
+import { getJson, postJson, request, sessionName } from "../core/http.js";
+import { language } from "../core/i18n.js";
 
 // While push messages are on: the session and the endpoint that the server has got.
 const KEY = "push";

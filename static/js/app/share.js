@@ -3,9 +3,9 @@
 import { showWarningOf } from "../files/name-warning.js";
 import { pickFolder } from "../files/picker.js";
 import { createTransfer } from "../files/transfers.js";
-import { getJson } from "../http.js";
-import { tr, trn } from "../i18n.js";
-import { sizeText } from "../sizes.js";
+import { getJson } from "../core/http.js";
+import { tr, trn } from "../core/i18n.js";
+import { sizeText } from "../core/sizes.js";
 import { forgotten } from "./privacy.js";
 import { CHOSEN_CHANNEL, fileOf, removeItems, waitingItems } from "./shared-items.js";
 

@@ -1,11 +1,11 @@
 // The page of the calendar. The address names the chosen view. Each view is a page of the server, whose parts replace those
 // that are shown.
 
-import { subscribe } from "../events.js";
-import { postForm } from "../http.js";
-import { isComposing, shortcutKey, tr, trc } from "../i18n.js";
-import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../navigation.js";
-import { showNotice } from "../notice.js";
+import { subscribe } from "../core/events.js";
+import { postForm } from "../core/http.js";
+import { isComposing, shortcutKey, tr, trc } from "../core/i18n.js";
+import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
+import { showNotice } from "../core/notice.js";
 import { beginLoading, changes, expected, isSending, perform, presentOf, showResult } from "./changes.js";
 import { addDays, addMonths, startOfWeek } from "./dates.js";
 import { changeOfForm, deletionOf, pathOf } from "./effects.js";

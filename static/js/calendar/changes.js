@@ -1,8 +1,8 @@
 // The changes that the page shows before the server's views have them.
 
-import { postForm } from "../http.js";
-import { tr } from "../i18n.js";
-import { act, showNotice } from "../notice.js";
+import { postForm } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { act, showNotice } from "../core/notice.js";
 import { Successors } from "./successors.js";
 
 /** What the user has made of events, tasks and calendars, by their addresses. null stands for one that is gone. */

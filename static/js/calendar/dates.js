@@ -1,6 +1,6 @@
 // Times on the clock of the reader, as the server and the fields of forms write them: 2027-01-31T09:30.
 
-import { region } from "../i18n.js";
+import { region } from "../core/i18n.js";
 
 export const DAY_MINUTES = 24 * 60;
 

@@ -1,6 +1,6 @@
 // What the page expects of an action, for `perform` of changes.js. The server's next view has the rest, such as repetitions.
 
-import { tr } from "../i18n.js";
+import { tr } from "../core/i18n.js";
 import { addDays } from "./dates.js";
 
 /** Return the address of another action on the same event or task, such as "delete". */

@@ -1,7 +1,7 @@
 // Help in the form of an event: the end follows the start, repetitions name their days, and attendees' free times are shown.
 
-import { request } from "../http.js";
-import { tr } from "../i18n.js";
+import { request } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 import { clockText, later, minutesBetween, weekdayOf } from "./dates.js";
 import { editLinks } from "./event-links.js";
 

@@ -1,7 +1,7 @@
 // The meeting room and the attachments in the form of an event.
 
-import { postJson } from "../http.js";
-import { tr } from "../i18n.js";
+import { postJson } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 
 const changed = (field) => field.dispatchEvent(new Event("input", { bubbles: true }));
 

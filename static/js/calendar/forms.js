@@ -1,9 +1,9 @@
 // The details and the form of an event, in the dialog of the calendar or as a page. Forms are sent without leaving the page, so
 // nothing that was typed is lost if the server cannot be reached.
 
-import { fetchWatched, repeating, RequestFailed } from "../http.js";
-import { tr } from "../i18n.js";
-import { isPlainClick, parsePage } from "../navigation.js";
+import { fetchWatched, repeating, RequestFailed } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { isPlainClick, parsePage } from "../core/navigation.js";
 import { keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
 

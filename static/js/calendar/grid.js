@@ -1,7 +1,7 @@
 // The grids of a month, a week and a day, which the library EventCalendar draws.
 
-import { region, tr, trn } from "../i18n.js";
-import { restoreScroll, saveScroll } from "../navigation.js";
+import { region, tr, trn } from "../core/i18n.js";
+import { restoreScroll, saveScroll } from "../core/navigation.js";
 import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
 
 const VIEWS = { month: "dayGridMonth", week: "timeGridWeek", day: "timeGridDay" };

@@ -1,9 +1,9 @@
 // The dialog of the calendar, with the details or the form of an event or a task.
 
-import { tr } from "../i18n.js";
-import { holdPage } from "../leaving.js";
-import { loadPage } from "../navigation.js";
-import { allAnswered, hideNotice, showNotice } from "../notice.js";
+import { tr } from "../core/i18n.js";
+import { holdPage } from "../core/leaving.js";
+import { loadPage } from "../core/navigation.js";
+import { allAnswered, hideNotice, showNotice } from "../core/notice.js";
 import { hasDraft } from "./drafts.js";
 import { enhance } from "./forms.js";
 

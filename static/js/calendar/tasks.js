@@ -1,7 +1,7 @@
 // The view of tasks: adding one, and ticking one off.
 
-import { postForm, repeating } from "../http.js";
-import { isComposing, tr } from "../i18n.js";
+import { postForm, repeating } from "../core/http.js";
+import { isComposing, tr } from "../core/i18n.js";
 import { expected, perform } from "./changes.js";
 
 const ADDED = "added-task:"; // begins the keys of new tasks in `expected`

@@ -1,8 +1,8 @@
 // The files of a draft: choosing, pasting and dropping them, and their uploads.
 
-import { RequestFailed, csrf, postJson, request, sendWatched } from "../http.js";
-import { tr, trn } from "../i18n.js";
-import { sizeText } from "../sizes.js";
+import { RequestFailed, csrf, postJson, request, sendWatched } from "../core/http.js";
+import { tr, trn } from "../core/i18n.js";
+import { sizeText } from "../core/sizes.js";
 
 // An upload is repeated after these pauses if the server cannot be reached.
 const PAUSES_MS = [1000, 3000, 8000];

@@ -1,7 +1,7 @@
 // Suggestions while somebody types `@name`, `#channel` or `:emoji` in a text field.
 
-import { request } from "../http.js";
-import { isComposing } from "../i18n.js";
+import { request } from "../core/http.js";
+import { isComposing } from "../core/i18n.js";
 import { findEmoji, rememberEmoji } from "./emoji-data.js";
 
 const DELAY_MS = 80;

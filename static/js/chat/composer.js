@@ -1,8 +1,8 @@
 // The form for a new message. It dispatches "chat-send" with the message, and gives that to the outbox.
 
-import { postJson, request } from "../http.js";
-import { tr, trn } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { postJson, request } from "../core/http.js";
+import { tr, trn } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { AttachedFiles } from "./attached-files.js";
 import { Completion, isSendKey, replaceText } from "./completion.js";
 import { draftKey, readDraft, saveDraft } from "./drafts.js";

@@ -1,7 +1,7 @@
 // Deleting with "Undo". The server erases a message at once, so the request waits until it is too late to undo.
 
-import { tr } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { UNDO_MS, noticeCloser } from "./message-changes.js";
 import { ask, channelUrl } from "./requests.js";
 

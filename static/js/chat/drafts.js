@@ -1,6 +1,6 @@
 // The drafts of channels and threads, in this browser. The document gets the event "chat-draft" when one may have come or gone.
 
-import { userName } from "../http.js";
+import { userName } from "../core/http.js";
 
 const PREFIX = `chat-draft-${userName}-`;
 

@@ -1,7 +1,7 @@
 // All emoji with their names, loaded at the first use, and those that the user has chosen lately.
 
-import { getJson, userName } from "../http.js";
-import { language } from "../i18n.js";
+import { getJson, userName } from "../core/http.js";
+import { language } from "../core/i18n.js";
 
 const RECENT = `chat-emoji-${userName}`;
 const MAX_RECENT = 16;

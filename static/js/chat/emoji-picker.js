@@ -1,6 +1,6 @@
 // The dialog in which one chooses an emoji. Its styles are in css/chat-composer.css.
 
-import { isComposing, tr } from "../i18n.js";
+import { isComposing, tr } from "../core/i18n.js";
 import { emojiGroups, findEmoji, recentEmoji, rememberEmoji } from "./emoji-data.js";
 
 const COLUMNS = 8;

@@ -1,6 +1,6 @@
 // The changes of a channel, in order and without a gap.
 
-import { onConnection, subscribe } from "../events.js";
+import { onConnection, subscribe } from "../core/events.js";
 import { channelUrl, insist } from "./requests.js";
 
 /** Return whether a cursor is beyond another one in one of its parts: the last message, and the last change. */

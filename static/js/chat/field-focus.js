@@ -1,6 +1,6 @@
 // The field for messages gets the focus when a channel opens, and whenever the user types or pastes outside a field.
 
-import { shortcutKey } from "../i18n.js";
+import { shortcutKey } from "../core/i18n.js";
 
 // A space scrolls, and the others open the search and the list of keys.
 const OTHER_KEYS = [" ", "/", "?"];

@@ -1,6 +1,6 @@
 // Formatting in the field of a message: the toolbar, its keys, and the links of pasted text. All of them only type Markdown.
 
-import { isComposing, shortcutKey } from "../i18n.js";
+import { isComposing, shortcutKey } from "../core/i18n.js";
 import { isInCode, replaceText } from "./completion.js";
 
 const MARKS = { bold: "**", italic: "_", strike: "~~", code: "`" };

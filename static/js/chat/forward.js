@@ -1,8 +1,8 @@
 // The action "Forward" of a message: one dialog asks where to, and the next one for a note.
 
-import { postJson } from "../http.js";
-import { tr } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { postJson } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { channelUrl } from "./requests.js";
 import { Switcher } from "./switcher.js";
 

@@ -1,6 +1,6 @@
 // All pages of chat: the list of channels, the pane beside it, the switcher, their keys, and the height above an on-screen keyboard.
 
-import { isComposing, shortcutKey } from "../i18n.js";
+import { isComposing, shortcutKey } from "../core/i18n.js";
 import { Panes } from "./panes.js";
 import "./presence.js";
 import "./profile-card.js";

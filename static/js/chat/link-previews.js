@@ -1,6 +1,6 @@
 // Previews of the links to our own files, events and messages. They depend on the reader's rights, so the page asks for them.
 
-import { postJson } from "../http.js";
+import { postJson } from "../core/http.js";
 
 // As in web/chat/_previews.py
 const MAX_LINKS = 20;

@@ -1,8 +1,8 @@
 // Reactions, pins and edits. They are shown at once, taken back if the server refuses them, and can be undone for a moment.
 
-import { userName } from "../http.js";
-import { tr } from "../i18n.js";
-import { act, allAnswered, hideNotice } from "../notice.js";
+import { userName } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { act, allAnswered, hideNotice } from "../core/notice.js";
 import { partToChange } from "./message-elements.js";
 import { ask, channelUrl } from "./requests.js";
 

@@ -1,6 +1,6 @@
 // How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
 
-import { shortcutKey, tr, trc } from "../i18n.js";
+import { shortcutKey, tr, trc } from "../core/i18n.js";
 
 const MARGIN_PX = 8;
 

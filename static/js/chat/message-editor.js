@@ -1,8 +1,8 @@
 // The form that edits a message in its place. Its text survives a reload.
 
-import { userName } from "../http.js";
-import { isComposing, tr } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { userName } from "../core/http.js";
+import { isComposing, tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { Completion, isSendKey } from "./completion.js";
 import { addFormatting } from "./formatting.js";
 import { channelUrl } from "./requests.js";

@@ -1,8 +1,8 @@
 // The elements of messages. The server renders them once for all readers, so what depends on the reader is added here.
 
-import { userName } from "../http.js";
-import { trc } from "../i18n.js";
-import { dayText, localizeTimes } from "../times.js";
+import { userName } from "../core/http.js";
+import { trc } from "../core/i18n.js";
+import { dayText, localizeTimes } from "../core/times.js";
 
 // As in chat/message.html
 const GROUP_MS = 5 * 60 * 1000;

@@ -1,6 +1,6 @@
 // The messages of a channel or a thread: a window without gaps that moves as the reader scrolls.
 
-import { showNotice } from "../notice.js";
+import { showNotice } from "../core/notice.js";
 import { announceShown, arrange, parse, personalize, update } from "./message-elements.js";
 import { channelUrl, insist } from "./requests.js";
 import { ScrollPosition } from "./scroll-position.js";

@@ -1,7 +1,7 @@
 // The pane while its page is loaded. What the user writes meanwhile belongs to the channel that they have chosen.
 
-import { tr, trc } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { tr, trc } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { isSendKey } from "./completion.js";
 import { activate, prepareComposer } from "./composer.js";
 import { readDraft, saveDraft } from "./drafts.js";

@@ -3,9 +3,9 @@
 // They are in localStorage, so they outlast the page, and any page of the chat sends them. All attempts have the same id, so a
 // message is stored once, also if two tabs send it.
 
-import { userName } from "../http.js";
-import { tr } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { userName } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 import { channelUrl, insist } from "./requests.js";
 
 const PREFIX = `chat-outbox/${userName}/`;

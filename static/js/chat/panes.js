@@ -3,10 +3,10 @@
 // Messages always come from the server, which checks the access. Until they do, the pane already has the name and the composer
 // of the chosen channel.
 
-import { subscribe } from "../events.js";
-import { RequestFailed, fetchWatched } from "../http.js";
-import { tr } from "../i18n.js";
-import { Navigation, isPlainClick, parsePage } from "../navigation.js";
+import { subscribe } from "../core/events.js";
+import { RequestFailed, fetchWatched } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { Navigation, isPlainClick, parsePage } from "../core/navigation.js";
 import { activate, takeSelection } from "./composer.js";
 import { focusField } from "./field-focus.js";
 import { OpeningPane } from "./opening-pane.js";

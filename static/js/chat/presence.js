@@ -1,8 +1,8 @@
 // Sets the class `is-online` on each `[data-presence=NAME]`, and tells in `[data-typing=CHANNEL]` who is typing.
 
-import { subscribe } from "../events.js";
-import { getJson, userName } from "../http.js";
-import { tr } from "../i18n.js";
+import { subscribe } from "../core/events.js";
+import { getJson, userName } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 
 const TYPING_MS = 6000;
 

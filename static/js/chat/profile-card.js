@@ -1,8 +1,8 @@
 // The card with somebody's profile, which a name or photo in a message opens.
 
-import { request } from "../http.js";
-import { showNotice } from "../notice.js";
-import { showTimeOfDay } from "../times.js";
+import { request } from "../core/http.js";
+import { showNotice } from "../core/notice.js";
+import { showTimeOfDay } from "../core/times.js";
 import { parse } from "./message-elements.js";
 
 const MARGIN_PX = 8;

@@ -1,7 +1,7 @@
 // The reader's position in a channel: marks what was seen as read, and places the "new" line.
 
-import { sessionName } from "../http.js";
-import { clearSeen } from "../notifications.js";
+import { sessionName } from "../core/http.js";
+import { clearSeen } from "../notifications/notifications.js";
 import { ask, channelUrl } from "./requests.js";
 
 // The pause after a request doubles while a conversation goes on, so that a message does not cost a write for each reader.

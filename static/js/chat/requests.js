@@ -1,7 +1,7 @@
 // Requests of the list of messages: with a time limit, and repeated while the server cannot be reached.
 
-import { RequestFailed, request } from "../http.js";
-import { tr } from "../i18n.js";
+import { RequestFailed, request } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 
 const TIMEOUT_MS = 20_000;
 const MIN_PAUSE_MS = 500;

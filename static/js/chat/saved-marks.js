@@ -1,8 +1,8 @@
 // Marks the messages that the user has saved. Pages are the same for all readers, so this asks for their list.
 
-import { request } from "../http.js";
-import { tr } from "../i18n.js";
-import { afterActions } from "../notice.js";
+import { request } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { afterActions } from "../core/notice.js";
 
 let saved = new Map(); // "CHANNEL/ID" -> the time of its coming reminder, or null
 let changes = 0;

@@ -1,9 +1,9 @@
 // The actions "Save for later" and "Remind me" of a message.
 
-import { postForm } from "../http.js";
-import { tr } from "../i18n.js";
-import { act, afterActions, showNotice } from "../notice.js";
-import { showTime } from "../times.js";
+import { postForm } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { act, afterActions, showNotice } from "../core/notice.js";
+import { showTime } from "../core/times.js";
 import { savingOf, showSaved } from "./saved-marks.js";
 
 const dialog = document.getElementById("remind");

@@ -1,7 +1,7 @@
 // The list of channels with its unread counts. After any other change, the server renders it and the header again.
 
-import { subscribe } from "../events.js";
-import { request } from "../http.js";
+import { subscribe } from "../core/events.js";
+import { request } from "../core/http.js";
 import { hasDraft } from "./drafts.js";
 
 const MAX_COUNT = 999;

@@ -1,7 +1,7 @@
 // The dialog that leads to a channel or person. The user's own channels are found at once; the server adds the others.
 
-import { request } from "../http.js";
-import { isComposing, tr } from "../i18n.js";
+import { request } from "../core/http.js";
+import { isComposing, tr } from "../core/i18n.js";
 import { replaceText } from "./completion.js";
 
 const DELAY_MS = 100;

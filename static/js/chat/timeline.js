@@ -1,8 +1,8 @@
 // The messages of a channel's page. This module connects the lists with the feed, the outbox and the user's actions.
 
-import { isComposing, tr } from "../i18n.js";
-import { isPlainClick } from "../navigation.js";
-import { showNotice } from "../notice.js";
+import { isComposing, tr } from "../core/i18n.js";
+import { isPlainClick } from "../core/navigation.js";
+import { showNotice } from "../core/notice.js";
 import { restore } from "./composer.js";
 import { Deletion } from "./deletion.js";
 import { hasDraft, readDraft, saveDraft } from "./drafts.js";

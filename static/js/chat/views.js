@@ -1,10 +1,10 @@
 // The pages "Threads" and "Saved", and the marks for what is new in threads. All pages of chat load this module.
 
-import { postForm } from "../http.js";
-import { tr } from "../i18n.js";
-import { loadPage } from "../navigation.js";
-import { act } from "../notice.js";
-import { localizeTimes } from "../times.js";
+import { postForm } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { loadPage } from "../core/navigation.js";
+import { act } from "../core/notice.js";
+import { localizeTimes } from "../core/times.js";
 import "./forward.js";
 import "./link-previews.js";
 import { remind, removalOf, save } from "./saving.js";

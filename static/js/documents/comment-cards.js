@@ -1,6 +1,6 @@
 // The card of a thread: the server's HTML, with the forms of its drafts.
 
-import { localizeTimes } from "../times.js";
+import { localizeTimes } from "../core/times.js";
 import { root } from "./place.js";
 
 export const copyPart = (name) => document.importNode(root.querySelector(`[data-comment-part="${name}"]`).content.firstElementChild, true);

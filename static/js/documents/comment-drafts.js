@@ -1,6 +1,6 @@
 // The forms in which comments are being written. Their texts outlast a reload of the tab.
 
-import { isComposing } from "../i18n.js";
+import { isComposing } from "../core/i18n.js";
 import { forgotten } from "../app/privacy.js";
 import { Completion } from "../chat/completion.js";
 import { copyPart } from "./comment-cards.js";

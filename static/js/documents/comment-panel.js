@@ -1,9 +1,9 @@
 // The panel with the threads, in the order of the text (web/files/templates/document-comments.html).
 
-import { isComposing } from "../i18n.js";
+import { isComposing } from "../core/i18n.js";
 import { EditorView } from "../../vendor/editor/libraries.mjs";
-import { act, showNotice } from "../notice.js";
-import { clearSeen } from "../notifications.js";
+import { act, showNotice } from "../core/notice.js";
+import { clearSeen } from "../notifications/notifications.js";
 import { Card, arrange } from "./comment-cards.js";
 import { Drafts } from "./comment-drafts.js";
 import { Highlights } from "./comment-highlights.js";

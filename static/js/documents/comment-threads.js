@@ -1,6 +1,6 @@
 // Keeps the threads equal to those of the server (web/files/documents/_comments.py).
 
-import { postJson, request } from "../http.js";
+import { postJson, request } from "../core/http.js";
 import { keep, kept } from "./outbox.js";
 import { documentUrl, isGuest } from "./place.js";
 

@@ -1,6 +1,6 @@
 // The WebSocket of an editor, which is opened again whenever it has ended or gone silent.
 
-import { reportReachable } from "../events.js";
+import { reportReachable } from "../core/events.js";
 
 // The server sends a pulse at least every three seconds. A large text can take longer on a slow network, so the patience grows.
 const SILENCE_MS = 7_000;

@@ -1,9 +1,9 @@
 // The dialog with the history of the document (web/files/templates/document-history.html).
 
-import { followHeadingLink } from "../heading-links.js";
-import { request } from "../http.js";
-import { showNotice } from "../notice.js";
-import { localizeTimes } from "../times.js";
+import { followHeadingLink } from "../viewer/heading-links.js";
+import { request } from "../core/http.js";
+import { showNotice } from "../core/notice.js";
+import { localizeTimes } from "../core/times.js";
 import { formatState, readState } from "./history-formatting.js";
 import { confirmed, restore } from "./history-restore.js";
 import { opened } from "./main.js";

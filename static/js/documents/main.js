@@ -1,7 +1,7 @@
 // The page on which people write together (web/files/templates/document.html).
 
 import { Compartment, EditorState, EditorView } from "../../vendor/editor/libraries.mjs";
-import { showNotice } from "../notice.js";
+import { showNotice } from "../core/notice.js";
 import { binding } from "./binding.js";
 import { cursors, selectionOf } from "./cursors.js";
 import { createEditor } from "./editor/editor.js";

@@ -1,8 +1,8 @@
 // Tells whether everything is saved, and gives the user the text that cannot be.
 
-import { shortcutKey, trc } from "../i18n.js";
-import { postJson } from "../http.js";
-import { showNotice } from "../notice.js";
+import { shortcutKey, trc } from "../core/i18n.js";
+import { postJson } from "../core/http.js";
+import { showNotice } from "../core/notice.js";
 import { keep, kept, keptKeys } from "./outbox.js";
 import { isGuest, root, storageKey } from "./place.js";
 

@@ -1,6 +1,6 @@
 // The list of the others who have the document open.
 
-import { tr } from "../i18n.js";
+import { tr } from "../core/i18n.js";
 
 const SHOWN_AVATARS = 3;
 

@@ -1,6 +1,6 @@
 // The document of this page, and the addresses of its routes.
 
-import { request, userName } from "../http.js";
+import { request, userName } from "../core/http.js";
 import { keep, kept } from "./outbox.js";
 
 export const root = document.querySelector("[data-document]");

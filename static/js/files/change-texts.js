@@ -1,6 +1,6 @@
 // The texts about changes of files and folders. They name a single entry, and count several.
 
-import { tr, trn } from "../i18n.js";
+import { tr, trn } from "../core/i18n.js";
 
 export const trashed = (entries) => (entries.length === 1
   ? tr("“{name}” moved to trash", { name: entries[0].name })

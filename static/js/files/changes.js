@@ -2,9 +2,9 @@
 //
 // The methods take entries and the id of their folder, which need not be shown any more.
 
-import { numberText, tr, trc, trn } from "../i18n.js";
-import { postJson } from "../http.js";
-import { act, afterActions, allAnswered, hideNotice, showNotice } from "../notice.js";
+import { numberText, tr, trc, trn } from "../core/i18n.js";
+import { postJson } from "../core/http.js";
+import { act, afterActions, allAnswered, hideNotice, showNotice } from "../core/notice.js";
 import * as texts from "./change-texts.js";
 import { askName, choose } from "./dialogs.js";
 import { entryOf, showStar } from "./listing.js";

@@ -1,7 +1,7 @@
 // "Copy link" for files and folders.
 
-import { tr } from "../i18n.js";
-import { showNotice } from "../notice.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
 
 /** Copy the lasting address with this path. If the browser refuses, show it. */
 export async function copyLink(path) {

@@ -1,9 +1,9 @@
 // Details of a file or folder in a dialog. The server renders them as a page.
 
-import { request } from "../http.js";
-import { tr } from "../i18n.js";
-import { afterActions, showNotice } from "../notice.js";
-import { localizeTimes } from "../times.js";
+import { request } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { afterActions, showNotice } from "../core/notice.js";
+import { localizeTimes } from "../core/times.js";
 import { keysOf, noteChange } from "./unanswered.js";
 
 const dialog = document.querySelector('dialog[data-dialog="details"]');

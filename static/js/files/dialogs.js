@@ -1,6 +1,6 @@
 // Dialogs, from <dialog> elements in the page.
 
-import { tr } from "../i18n.js";
+import { tr } from "../core/i18n.js";
 
 /** Show `dialog` and return its value, or "" if it was cancelled. */
 function showModalDialog(dialog, focus) {

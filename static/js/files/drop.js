@@ -1,6 +1,6 @@
 // Dragging: rows onto folders, and files and folders of the device onto the page.
 
-import { tr } from "../i18n.js";
+import { tr } from "../core/i18n.js";
 import { entryOf } from "./listing.js";
 
 const ROWS = "application/x-penncloud-files";

@@ -2,8 +2,8 @@
 //
 // A folder is { id, name, page }, and each entry of the browser's history has the path to its folder as `crumbs`.
 
-import { getJson } from "../http.js";
-import { isPlainClick, Navigation, restoreScroll, saveScroll } from "../navigation.js";
+import { getJson } from "../core/http.js";
+import { isPlainClick, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
 
 const folderOf = (element, page) => ({ id: element.dataset.id, name: element.querySelector("bdi").textContent, page });
 

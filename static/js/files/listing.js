@@ -1,8 +1,8 @@
 // List of files in a folder: loads rows while scrolling, and handles selection and keyboard.
 
-import { shortcutKey, tr } from "../i18n.js";
-import { getJson } from "../http.js";
-import { showTime } from "../times.js";
+import { shortcutKey, tr } from "../core/i18n.js";
+import { getJson } from "../core/http.js";
+import { showTime } from "../core/times.js";
 import { whenAnswered } from "./unanswered.js";
 
 const PAGE = 200;

@@ -3,9 +3,9 @@
 // Unsaved text stays in the tab, with the ETag of the content from which it was made. So a reload loses nothing, and
 // does not hide that somebody else has saved meanwhile.
 
-import "../markdown-view.js";
-import { shortcutKey, tr } from "../i18n.js";
-import { postJson, userName } from "../http.js";
+import "../viewer/markdown-view.js";
+import { shortcutKey, tr } from "../core/i18n.js";
+import { postJson, userName } from "../core/http.js";
 
 const root = document.querySelector("[data-note]");
 const area = root.querySelector("textarea");

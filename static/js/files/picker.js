@@ -1,8 +1,8 @@
 // The dialog to choose files or a folder of the user's cloud, on any page. The server renders it.
 
-import { isComposing, tr, trn } from "../i18n.js";
-import { postJson } from "../http.js";
-import { loadPage } from "../navigation.js";
+import { isComposing, tr, trn } from "../core/i18n.js";
+import { postJson } from "../core/http.js";
+import { loadPage } from "../core/navigation.js";
 
 const SEARCH_DELAY_MS = 150;
 

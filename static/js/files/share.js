@@ -1,10 +1,10 @@
 // Dialog and page "Share". The server renders the content, for the dialog again after each change.
 
-import { tr } from "../i18n.js";
-import { activateCopyButtons } from "../copy.js";
-import { request } from "../http.js";
-import { holdPage } from "../leaving.js";
-import { afterActions, showNotice } from "../notice.js";
+import { tr } from "../core/i18n.js";
+import { activateCopyButtons } from "../core/copy.js";
+import { request } from "../core/http.js";
+import { holdPage } from "../core/leaving.js";
+import { afterActions, showNotice } from "../core/notice.js";
 import { keysOf, noteChange, whenAnswered } from "./unanswered.js";
 
 const load = async (url, options) => (await request(url, options)).text();

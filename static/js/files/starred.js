@@ -1,8 +1,8 @@
 // The page "Starred". A file stays in the list when it loses its star, so that a second click undoes that.
 
-import { tr } from "../i18n.js";
-import { postJson } from "../http.js";
-import { act } from "../notice.js";
+import { tr } from "../core/i18n.js";
+import { postJson } from "../core/http.js";
+import { act } from "../core/notice.js";
 
 document.querySelector(".listing")?.addEventListener("submit", (event) => {
   event.preventDefault();

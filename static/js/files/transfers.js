@@ -3,10 +3,10 @@
 //
 // Both classes have the same methods. `send` can be called again after an error or `stop`.
 
-import { tr } from "../i18n.js";
+import { tr } from "../core/i18n.js";
 import "../../vendor/tus-js-client/tus.min.js";
 
-import { csrf, RequestFailed, sendWatched, UPLOAD_STALLED_MS, userName, watchStall } from "../http.js";
+import { csrf, RequestFailed, sendWatched, UPLOAD_STALLED_MS, userName, watchStall } from "../core/http.js";
 
 const RESUMABLE_BYTES = 16 * 1024 * 1024;
 

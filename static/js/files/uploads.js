@@ -1,9 +1,9 @@
 // Queue of uploads. A few run at a time. An upload that fails because the connection was lost or a server is down continues
 // later, and the balancer chooses another server.
 
-import { numberText, tr, trc, trn } from "../i18n.js";
-import { getJson } from "../http.js";
-import { sizeText } from "../sizes.js";
+import { numberText, tr, trc, trn } from "../core/i18n.js";
+import { getJson } from "../core/http.js";
+import { sizeText } from "../core/sizes.js";
 import { choose } from "./dialogs.js";
 import { showWarningOf } from "./name-warning.js";
 import { createTransfer } from "./transfers.js";

@@ -448,7 +448,7 @@ test("messages are saved and forwarded by keys", async (t) => {
   await choose(tab, "joined", "Remove from Saved");
   await tab.shows(".saved-mark", ["Saved"]);
   await tab.press("z");
-  await (await tab.import("js/notice.js")).afterActions(() => {});
+  await (await tab.import("js/core/notice.js")).afterActions(() => {});
   await tab.reload();
   await tab.shows(".saved-mark", ["Saved, with a reminder", "Saved"]);
 });

@@ -98,7 +98,7 @@ test("the views of a document", async (t) => {
   });
 
   await t.test("links name headings as on GitHub", async () => {
-    const { findHeading } = await tab.import("js/heading-links.js");
+    const { findHeading } = await tab.import("js/viewer/heading-links.js");
     const fragments = ["notes", "gr%C3%B6%C3%9Fe--preis", "notes-1", "step-1", "none%"];
     const found = fragments.map((fragment) => findHeading(["Notes", "Größe & Preis", "Notes", "Step 1"], fragment));
     assert.deepEqual(found, [0, 1, 2, 3, -1]);

@@ -308,12 +308,12 @@ class AnswerTests(FrontendTests):
             b"Accept-Encoding: gzip\r\nConnection: close\r\n\r\n"
         )
         self.assertIn(b"Content-Encoding: gzip", raw)
-        for path in ("/static/0000/js/page.js", "/static/../pyproject.toml", url + "/x"):
+        for path in ("/static/0000/js/core/page.js", "/static/../pyproject.toml", url + "/x"):
             self.assertEqual((await browser.get(path)).status, 404, path)
 
     async def test_static_paths_do_not_leave_the_tree(self) -> None:
         """The response to addresses with encoded dots and slashes is 404."""
-        base = self.frontend.context.static_url("js/page.js").removesuffix("js/page.js")
+        base = self.frontend.context.static_url("js/core/page.js").removesuffix("js/core/page.js")
         for path in ("..%2f..%2fpyproject.toml", "%2e%2e/%2e%2e/setup.py", "/etc/passwd"):
             answer = await self.raw(
                 f"GET {base}{path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode()

@@ -1,8 +1,8 @@
 // Copying, cutting and dragging. Other programs get what the editor shows, and our documents get the source.
 
 import { EditorView, ViewPlugin } from "../../../vendor/editor/libraries.mjs";
-import { tr } from "../../i18n.js";
-import { showNotice } from "../../notice.js";
+import { tr } from "../../core/i18n.js";
+import { showNotice } from "../../core/notice.js";
 import { pictureSource } from "./addresses.js";
 import { context, isFormatted } from "./context.js";
 import { readShown } from "./copied-text.js";

@@ -17,7 +17,7 @@ import {
   standardKeymap,
   undo,
 } from "../../../vendor/editor/libraries.mjs";
-import { shortcutKey } from "../../i18n.js";
+import { shortcutKey } from "../../core/i18n.js";
 import { indentItems, insertRule, setHeading, toggleCodeBlock, toggleDone, toggleList, toggleQuote } from "./blocks.js";
 import { choosePictures, clipboard } from "./clipboard.js";
 import { context, copyTemplate, isFormatted } from "./context.js";

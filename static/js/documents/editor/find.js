@@ -14,7 +14,7 @@ import {
   searchPanelOpen,
   setSearchQuery,
 } from "../../../vendor/editor/libraries.mjs";
-import { isComposing } from "../../i18n.js";
+import { isComposing } from "../../core/i18n.js";
 import { copyTemplate, edit, isFormatted, throttled } from "./context.js";
 import { readUnits, replaceRanges } from "./inline-editing.js";
 import { inlineSyntax, isOnlyMarks, lineAt, textAt, unescapeMarks } from "./syntax.js";

@@ -1,7 +1,7 @@
 // The list of headings beside the text.
 
 import { EditorView, ViewPlugin } from "../../../vendor/editor/libraries.mjs";
-import { findHeading } from "../../heading-links.js";
+import { findHeading } from "../../viewer/heading-links.js";
 import { context, copyTemplate, throttled } from "./context.js";
 import { parser } from "./dialect.js";
 import { frontMatterLength, unescapeAll } from "./syntax.js";

@@ -1,7 +1,7 @@
 // What CodeMirror itself tells screen readers. It puts a number in the place of "$".
 
 import { EditorState } from "../../../vendor/editor/libraries.mjs";
-import { tr, trc } from "../../i18n.js";
+import { tr, trc } from "../../core/i18n.js";
 
 export const phrases = EditorState.phrases.of({
   "Control character": tr("Control character"), // not translated: the key

@@ -1,9 +1,9 @@
 // Stores new pictures beside the file. Until then, each has a placeholder that only this user sees, and that moves with the text.
 
 import { Decoration, EditorView, StateEffect, StateField } from "../../../vendor/editor/libraries.mjs";
-import { request } from "../../http.js";
-import { holdPage } from "../../leaving.js";
-import { showNotice } from "../../notice.js";
+import { request } from "../../core/http.js";
+import { holdPage } from "../../core/leaving.js";
+import { showNotice } from "../../core/notice.js";
 import { context, copyTemplate, edit } from "./context.js";
 import { escapeAddress, escapeText, fitIntoCell } from "./inline-writer.js";
 import { lineAt } from "./syntax.js";

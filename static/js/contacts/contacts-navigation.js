@@ -1,0 +1,137 @@
+// Moves between the lists and cards of contacts without a reload. A list stays in the page while a card is open.
+
+import { loadPage, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
+import { rememberPlace } from "../core/places.js";
+
+const LAST_LIST = "contacts-list";
+const CARD_PATH = /^\/contacts\/books\/[^/]+\/cards\/[^/]+$/;
+
+const main = document.getElementById("main");
+const scroller = document.scrollingElement;
+const list = (page = document) => page.querySelector("[data-list]");
+const card = (page = document) => page.querySelector("[data-card]");
+const rows = () => [...document.querySelectorAll(".contact-list a")];
+const isCard = (url) => CARD_PATH.test(url.pathname);
+const isListVisible = () => Boolean(list()) && getComputedStyle(list()).display !== "none";
+
+/** The address and the title of the list in the page. */
+let listed = null;
+
+function listAddress(href) {
+  const url = new URL(href, location.href);
+  url.searchParams.delete("deleted");
+  url.searchParams.delete("from");
+  return url.pathname + url.search;
+}
+
+function savePosition() {
+  if (isListVisible()) {
+    saveScroll(listed.address, scroller);
+  }
+}
+
+/** Mark the row of the chosen card. The card has the primary button, and leads back to the list. */
+function connect() {
+  for (const row of rows()) {
+    row.ariaCurrent = row.pathname === location.pathname ? "true" : null;
+  }
+  list()?.querySelector(".toolbar a.button")?.classList.toggle("primary", !isCard(location));
+  if (listed) {
+    card()?.querySelector("[data-to-list]").setAttribute("href", listed.address);
+  }
+}
+
+function showList(page, address) {
+  if (page !== document) {
+    const shown = list(page);
+    list()?.remove();
+    main.prepend(shown);
+  }
+  listed = { address, title: page.title };
+  sessionStorage.setItem(LAST_LIST, address);
+  connect();
+  if (isListVisible()) {
+    main.querySelector(".contact-places [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
+    restoreScroll(address, scroller);
+  }
+}
+
+function showCard(page) {
+  savePosition();
+  const shown = card(page);
+  card()?.remove();
+  main.append(shown);
+  connect();
+  if (!isListVisible()) {
+    scroller.scrollTop = 0;
+    shown.focus({ preventScroll: true });
+  }
+}
+
+const isListed = (url) => !isCard(url) && listAddress(url) === listed?.address;
+
+const navigation = new Navigation({
+  owns: (url) => url.pathname === "/contacts" || isCard(url),
+  choose(url) {
+    savePosition();
+    const row = main.querySelector(".contact-list [aria-current]");
+    connect();
+    if (isListed(url)) {
+      card()?.remove();
+      document.title = listed.title;
+      restoreScroll(listed.address, scroller);
+      row?.focus({ preventScroll: true });
+    } else if (card()) {
+      // Its buttons would act on a contact that is no longer the chosen one.
+      card().inert = true;
+    }
+  },
+  show(page, url) {
+    document.title = page.title;
+    if (isCard(url)) {
+      showCard(page);
+    } else {
+      const focused = document.activeElement.closest("[data-list] a")?.href;
+      savePosition();
+      card()?.remove();
+      document.querySelector('[role="search"]').elements.q.value = url.searchParams.get("q") ?? "";
+      showList(page, listAddress(url));
+      if (document.activeElement === document.body) {
+        ([...main.querySelectorAll("a")].find((link) => link.href === focused) ?? main).focus({ preventScroll: true });
+      }
+    }
+    rememberPlace();
+  },
+});
+
+addEventListener("keydown", (event) => {
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  const stops = step ? rows() : [];
+  const next = stops.includes(event.target) && stops[stops.indexOf(event.target) + step];
+  if (next) {
+    event.preventDefault();
+    next.focus();
+    if (isCard(location)) {
+      navigation.go(next.href, { replace: true });
+    }
+  }
+});
+
+/** Add the latest list to a page that has only a card. */
+async function addList() {
+  const address = sessionStorage.getItem(LAST_LIST) ?? listAddress(main.querySelector("[data-to-list]").href);
+  // The card works without the list, whose address book may be gone.
+  const page = await loadPage(address).catch(() => sessionStorage.removeItem(LAST_LIST));
+  if (page && !list()) {
+    showList(page, address);
+    main.querySelector(".contact-list [aria-current]")?.scrollIntoView({ block: "nearest" });
+  }
+}
+
+history.scrollRestoration = "manual";
+addEventListener("pagehide", savePosition);
+if (list()) {
+  showList(document, listAddress(location.href));
+} else {
+  addList();
+}

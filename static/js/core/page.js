@@ -1,0 +1,36 @@
+// Every page: the installed app, times in the local time zone, notifications, the field for people, and a banner while the server
+// cannot be reached.
+
+// First, because it deletes the drafts of an earlier user.
+import "../app/app.js";
+import { tr } from "./i18n.js";
+import { reportActivity } from "./activity.js";
+import { onConnection } from "./events.js";
+import { userName } from "./http.js";
+import "../notifications/notifications.js";
+import "./people-field.js";
+import { followPlaces } from "./places.js";
+import { localizeTimes, reportTimeZone } from "./times.js";
+
+localizeTimes();
+if (userName) {
+  reportTimeZone();
+  reportActivity();
+  followPlaces();
+}
+
+const banner = document.querySelector("[data-connection]");
+let isConnected = true;
+
+function showConnection(isOnline) {
+  banner.hidden = isOnline && isConnected;
+  banner.firstElementChild.textContent = isOnline ? tr("Connection lost. Reconnecting…") : tr("You are offline. Reconnecting…");
+}
+
+// A device without a network can still reach a server on itself, so `navigator.onLine` alone shows no banner.
+onConnection((connected) => {
+  isConnected = connected;
+  showConnection(connected || navigator.onLine);
+});
+addEventListener("offline", () => fetch("/healthz").catch(() => showConnection(navigator.onLine)));
+addEventListener("online", () => showConnection(true));

@@ -1,6 +1,0 @@
-import { connectSelectAll } from "./select-all.js";
-
-const form = document.getElementById("queue");
-if (form) {
-  connectSelectAll(form, "id");
-}
