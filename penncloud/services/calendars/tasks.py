@@ -54,6 +54,7 @@ class TaskFields(msgspec.Struct, frozen=True):
     notes: str | UnsetType = UNSET
     due: Time | UnsetType | None = UNSET
     rule: str | UnsetType = UNSET
+    link: str | UnsetType = UNSET
 
 
 @frozen
@@ -176,6 +177,8 @@ class Tasks:
             if text is not UNSET:
                 for each in (draft.main, shown.component if shown else draft.main):
                     each.set_text(name, text.strip())
+        if fields.link is not UNSET:
+            draft.main.set(Property("URL", fields.link))
         if fields.notes is not UNSET:
             draft.main.remove("X-ALT-DESC")  # Apps would show it instead.
         if fields.rule is UNSET:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Sequence
 from datetime import date, datetime, tzinfo
 from itertools import groupby
 from typing import Any, Final
+from urllib.parse import quote
 
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.times import Time
@@ -26,9 +28,10 @@ from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done
 from penncloud.web.calendars._typed import When, in_zone_of, one_line, read_day, read_json
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
-from penncloud.web.core.errors import sentence
+from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import local_path
 from penncloud.web.core.time_zones import time_zone
 
 _DONE: Final = trc("task", "Done")
@@ -164,6 +167,7 @@ class TaskPages(Pages):
 
     def mount(self, app: Application) -> None:
         app.route("/calendar/tasks", methods=["POST"], errors=ERRORS)(self.create)
+        app.route("/tasks/from-message", methods=["POST"], errors=ERRORS)(self.from_message)
         app.route(_TASK, errors=ERRORS)(self.show)
         app.route(_TASK, methods=["POST"], errors=ERRORS)(self.save)
         app.route("/calendar/<key>/tick/<path:name>", methods=["POST"], errors=ERRORS)(self.tick)
@@ -179,6 +183,24 @@ class TaskPages(Pages):
         return done(
             request, tr("Task added"), None, await steps_back(view, None, item), url=TASKS_PATH
         )
+
+    async def from_message(self, request: WebRequest) -> bytes:
+        """A message has one task. If that is done, it is opened again."""
+        form, view = request.form(), await self._cloud.calendars.open(request.login.name)
+        title, path = " ".join(form.text("title", "").split())[:200], form.text("link")
+        if local_path(path) != path:
+            raise WebError(400, tr("The link has to be a path in this cloud."))
+        uid = str(uuid.uuid5(uuid.NAMESPACE_URL, repr((view.user, path, title))))
+        if (old := await view.find(uid)) is None:
+            link = self._context.config.lb_url.rstrip("/") + quote(path, safe="/?#&=%+@:")
+            fields = TaskFields(title or translate(NO_TITLE), link=link)
+            item = await self._tasks.create(view, fields, uid)
+        elif (task := await self._tasks.open(view, old.name)).is_done:
+            item = await self._tasks.set_done(task, "", is_done=False)
+        else:
+            return done(request, tr("This message is already in your tasks"), None, url=TASKS_PATH)
+        steps = await steps_back(view, old, item)
+        return done(request, tr("Task added"), None, steps, url=TASKS_PATH)
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         task = await self._open(request, key, name)

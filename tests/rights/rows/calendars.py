@@ -251,6 +251,7 @@ HOME = [
     does('PUT /api/v1/rooms/hall/shown {"shown": true}', USERS),
     changes('POST (/calendar/add title=New|/api/v1/calendars {"title": "New"})', HOLD),
     does("(OPTIONS|PROPFIND) /calendars/owner/own", HOLD),
+    changes("POST /tasks/from-message title=New&link=/mail/inbox/1", HOLD),
     changes("MKCALENDAR /calendars/owner/new", HOLD),
     changes(f"MKCOL /calendars/owner/new {make('c:calendar')}", HOLD),
     sees("GET /api/v1/calendar-subscriptions", HOLD, shows="feed.test"),

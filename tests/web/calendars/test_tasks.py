@@ -214,6 +214,25 @@ class ChangeTests(TaskCase):
         self.assertEqual(await self.listed(), ["No due date", "one"])
 
 
+class MessageTests(TaskCase):
+    async def add(self, title="Budget\n 2024", link="/mail/inbox/1"):
+        fields = {"title": title, "link": link}
+        return await self.browser.post("/tasks/from-message", fields, accept=JSON)
+
+    async def test_a_message_becomes_one_task_and_that_can_be_undone(self):
+        await self.listed()
+        added = await self.add()
+        self.assertIn("already", (await self.add()).text)
+        self.assertEqual(await self.listed(), ["No due date", "Budget 2024"])
+        await self.undo(added)
+        self.assertEqual(await self.listed(), [])
+
+    async def test_the_link_stays_in_this_cloud(self):
+        await self.listed()
+        for link in ("//other.test/", "javascript:alert(1)", "/a\r\nSTATUS:COMPLETED", ""):
+            self.assertEqual((await self.add(link=link)).status, 400)
+
+
 class CostTests(CostCase):
     async def add(self, number):
         view = await self.cloud.calendars.open(self.user)

@@ -1,0 +1,13 @@
+// Turns a mail or a chat message into a task.
+
+import { tr } from "../core/i18n.js";
+import { change } from "./requests.js";
+
+/**
+ * Add a task to the user's own list, with a notice and “Undo”. Return whether the server has agreed.
+ *
+ * @param {{title: string, link: string}} message `link` is its path in this cloud.
+ */
+export function addTask({ title, link }) {
+  return change("/tasks/from-message", new URLSearchParams({ title, link }), tr("Task added"));
+}
