@@ -21,7 +21,7 @@ const NEWER_JAVASCRIPT = `
 export function isShown(element) {
   for (let each = element; each; each = each.parentElement) {
     const isFolded = each.parentElement?.localName === "details" && !each.parentElement.open && each.localName !== "summary";
-    const isClosed = each.localName === "dialog" ? !each.open : each.hasAttribute("popover");
+    const isClosed = each.localName === "dialog" ? !each.open : each.hasAttribute("popover") && each.id !== "drawer";
     if (each.hidden || isFolded || (isClosed && !each.hasAttribute("data-top-layer")) || each.localName === "noscript") {
       return false;
     }

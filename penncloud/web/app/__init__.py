@@ -20,7 +20,7 @@ from penncloud.web.core.statics import Statics
 
 # Files and texts from other apps that wait in a browser.
 MAX_SHARED_ITEMS: Final = 500
-_OFFLINE_FILES: Final = ("css/penncloud.css", "img/logo.svg", "js/app/offline.js")
+_OFFLINE_FILES: Final = ("css/penncloud.css", "css/frame.css", "img/logo.svg", "js/app/offline.js")
 _ICONS: Final = ("192.png", "512.png", "maskable.png", "apple.png", "badge.png")
 _PROBLEMS: Final = {
     "lost": tr("What you shared did not arrive. Please share it again."),

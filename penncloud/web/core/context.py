@@ -94,11 +94,11 @@ class Navigation:
         return [entry for entry in self.entries if is_admin or not entry.admin_only]
 
     def section(self, path: str) -> str:
-        """Return the path of the entry to which a page belongs, or ""."""
+        """Return the path of the entry to which a page belongs, "/" for the home page, or ""."""
         for entry in self.entries:
             if f"{path}/".startswith(f"{entry.path}/"):
                 return entry.path
-        return ""
+        return "/" if path == "/" else ""
 
 
 @define

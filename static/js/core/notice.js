@@ -4,7 +4,8 @@ import { shortcutKey, tr } from "./i18n.js";
 import { holdPage } from "./leaving.js";
 import { isTyping } from "./navigation.js";
 
-const place = () => document.querySelector("[data-notice]");
+// The page behind a modal dialog cannot be clicked.
+const place = () => document.querySelector("dialog[open] [data-notice]") ?? document.querySelector("#notices > [data-notice]");
 let undo = null;
 
 function createButton(label, action) {
@@ -17,10 +18,26 @@ function createButton(label, action) {
 
 export function hideNotice() {
   undo = null;
-  place().replaceChildren();
+  document.querySelectorAll("[data-notice]").forEach((each) => each.replaceChildren());
 }
 
-/** Show `text`. With an `action`, tr("Undo"), z and Ctrl+Z call it. */
+function fill(...elements) {
+  const close = createButton("×", hideNotice);
+  close.setAttribute("aria-label", tr("Close"));
+  place().replaceChildren(...elements, close);
+}
+
+/** Show what the server has confirmed with the class `done`, if anything. z and Ctrl+Z click its button. */
+export function adoptNotice(element) {
+  if (element) {
+    const button = element.querySelector("button");
+    undo = button && (() => button.click());
+    element.removeAttribute("role");
+    fill(element);
+  }
+}
+
+/** Show `text`. With an `action`, “Undo”, z and Ctrl+Z call it. */
 export function showNotice(text, action) {
   undo = action && (() => {
     hideNotice();
@@ -28,9 +45,7 @@ export function showNotice(text, action) {
   });
   const message = document.createElement("span");
   message.textContent = text;
-  const close = createButton("×", hideNotice);
-  close.setAttribute("aria-label", tr("Close"));
-  place().replaceChildren(message, ...(undo ? [createButton(tr("Undo"), undo)] : []), close);
+  fill(message, ...(undo ? [createButton(tr("Undo"), undo)] : []));
 }
 
 let lastSent = Promise.resolve();

@@ -1,18 +1,23 @@
-// Every page: the installed app, times in the local time zone, notifications, the field for people, and a banner while the server
+// Every page: the installed app, times in the local time zone, notifications, the shared parts, and a banner while the server
 // cannot be reached.
 
 // First, because it deletes the drafts of an earlier user.
 import "../app/app.js";
 import { tr } from "./i18n.js";
 import { reportActivity } from "./activity.js";
+import "./dialogs.js";
+import "./drawer.js";
 import { onConnection } from "./events.js";
 import { userName } from "./http.js";
+import "./menu.js";
+import { adoptNotice } from "./notice.js";
 import "../notifications/notifications.js";
 import "./people-field.js";
 import { followPlaces } from "./places.js";
 import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
+adoptNotice(document.querySelector(".done:not([hidden], [hidden] *, .unscripted)"));
 if (userName) {
   reportTimeZone();
   reportActivity();

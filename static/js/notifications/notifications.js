@@ -33,7 +33,7 @@ function showTitle() {
 }
 
 function showCounts(counts) {
-  for (const badge of document.querySelectorAll(".bar [data-count]")) {
+  for (const badge of document.querySelectorAll(":is(.bar, .apps) [data-count]")) {
     const count = counts[badge.dataset.count] ?? 0;
     badge.textContent = countText(count);
     badge.hidden = count === 0;

@@ -1,0 +1,25 @@
+// A dialog opens with the focus in its first field, also if a button such as “Close” comes before that.
+
+const FIELDS = "input:not([type='hidden'], [type='checkbox'], [type='radio'], [type='file']), textarea, select";
+
+/** Move the focus to the element with `autofocus`, or else to the first field. @param {Element} dialog */
+export function focusFirstField(dialog) {
+  for (const field of [...dialog.querySelectorAll("[autofocus]"), ...dialog.querySelectorAll(FIELDS)]) {
+    if (field instanceof HTMLElement && !field.matches("[readonly]:not([autofocus])")) {
+      field.focus();
+      if (document.activeElement === field) {
+        return;
+      }
+    }
+  }
+}
+
+new MutationObserver((changes) => {
+  for (const { target } of changes) {
+    // The viewer is no form. If the focus is beyond the first button, a script has chosen its place.
+    const isForm = target instanceof HTMLDialogElement && target.open && !target.matches(".viewing");
+    if (isForm && document.activeElement === target.querySelector("a[href], button")) {
+      focusFirstField(target);
+    }
+  }
+}).observe(document, { subtree: true, attributeFilter: ["open"] });
