@@ -1,9 +1,9 @@
-"""Home page: checklists, notifications, today's events, unread mail, recent files and used storage."""
+"""Home page: today, checklists, notifications, unread mail, recent files and used storage."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from datetime import date, datetime, timedelta, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import partial
 from sys import getsizeof
 from typing import Any, Final
@@ -66,6 +66,7 @@ class _HomePage(Pages):
             checklists=checklists,
             news=news,
             today=today,
+            is_zone_known=zone is not UTC,
             mail=mail,
             files=files,
             storage=storage,

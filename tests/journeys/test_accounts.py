@@ -21,6 +21,8 @@ class AccountJourney(Journey):
         page.get_by_role("link", name="Sign up").click()
         expect(page.locator("input[name=again]")).to_be_visible()
         self.check_page(visitor)
+        # The first page after the login already needs the zone.
+        self.assertIn("penncloud_zone=", page.evaluate("document.cookie"))
         for field, value in (("name", "ada"), ("password", PASSWORD), ("again", PASSWORD)):
             page.locator(f"input[name={field}]").fill(value)
         page.get_by_role("button", name="Sign up").click()

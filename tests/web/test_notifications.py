@@ -4,6 +4,7 @@ import json
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.base.notifications import Notification, Period
 from penncloud.services.files.tree.entries import ROOT
 from tests.services.test_notifications import send_mail
 from tests.web.api.case import ApiCase, basic
@@ -73,6 +74,28 @@ class NotificationTests(ApiCase):
             await browser.post("/notifications/settings", SETTINGS)
             state = json.loads((await browser.get("/notifications/state")).text)
             self.assertEqual(len(state["alerts"]), alerts)
+
+    async def invite_for_noon_in_utc(self):
+        noon_s, written = 1_814_443_200, "08:00 (America/New_York)"
+        period = Period(noon_s, noon_s, written)
+        await self.cloud.notifications.add(
+            "ada", Notification("calendars/1", "invitation", "Lunch", written, "/", period=period)
+        )
+
+    async def test_times_name_utc_while_the_zone_is_not_known(self):
+        await self.invite_for_noon_in_utc()
+        browser = await self.browser()
+        for path in ("/", "/notifications", "/notifications/state"):
+            self.assertIn("1 Jul 2027, 12:00 UTC", (await browser.get(path)).text)
+        self.assertIn("In the time zone UTC.", (await browser.get("/")).text)
+
+    async def test_a_new_browser_has_the_zone_of_the_last_one_until_it_reports_its_own(self):
+        await self.invite_for_noon_in_utc()
+        await self.cloud.people.note_browser("ada", "en-GB,en", "Europe/Berlin")
+        browser = await self.browser()
+        for reported, clock in (("", "14:00"), ("Etc/Unknown", "14:00"), ("Asia/Tokyo", "21:00")):
+            browser.cookies["penncloud_zone"] = reported
+            self.assertIn(f"1 Jul 2027, {clock}<", (await browser.get("/")).text)
 
     async def test_stream_follows_all_mailboxes_of_the_user(self):
         session = await self.cloud.sessions.start(await self.cloud.accounts.get("ada"))

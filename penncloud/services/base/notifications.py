@@ -111,7 +111,10 @@ class Notification(msgspec.Struct, frozen=True, omit_defaults=True):
         start, end = (
             datetime.fromtimestamp(x, zone) for x in (self.period.start_s, self.period.end_s)
         )
-        return text.replace(self.period.written, translate(period_message(start, end)), 1)
+        period = translate(period_message(start, end))
+        if str(zone) == "UTC":  # It also stands for a zone that is not known.
+            period += " UTC"
+        return text.replace(self.period.written, period, 1)
 
     def translated(self, zone: tzinfo) -> Notification:
         """Return the form for a device, which has only the final texts, in the reader's language."""

@@ -24,9 +24,11 @@ _MAX_AHEAD_S: Final = 366 * 86_400
 
 
 def time_zone(request: WebRequest) -> tzinfo:
-    """Return the time zone of the user or the browser, or UTC if it is not known."""
-    chosen = request.session.person.time_zone if request.session else ""
-    return find_zone(chosen) or browser_zone(request) or UTC
+    """Return the zone of the profile, this browser or the user's last one, or `UTC` if none is known."""
+    if request.session is None:
+        return browser_zone(request) or UTC
+    person = request.session.person
+    return find_zone(person.time_zone) or browser_zone(request) or person.zone
 
 
 def browser_zone(request: WebRequest) -> tzinfo | None:

@@ -221,8 +221,10 @@ class Dispatch:
         actor: str,
     ) -> None:
         # Push messages and mails have this text. Pages convert it to the zone of the browser.
+        person = await self._common.people.get(user)
         zone = find_zone(
-            (await self._common.people.get(user)).time_zone
+            person.time_zone
+            or person.browser_zone
             or (await self._common.notifications.settings(user)).browser_zone
         )
         start, end = map(parse_time, letter.times)
