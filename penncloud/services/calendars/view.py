@@ -212,6 +212,7 @@ class CalendarView(Generic[_Checked_co]):
     right: Right
     is_of_group: bool = False
     personal: dict[str, str] = field(factory=dict)
+    is_of_own_group: bool = False  # The user is a member of the group whose calendar it is.
 
     @property
     def owner(self) -> str:
