@@ -33,6 +33,7 @@ _FIXED_ATTRIBUTES: Final = {
     **{tag: {"dir": "auto"} for tag in ("blockquote", "ol", "ul")},
 }
 _LINK_TO_HEADING: Final = re.compile(r'(<a href="#[^"]*"(?: \w+="[^"]*")*?) target="_blank"')
+_MENTION: Final = re.compile(r'(<a href="mailto:[^"]*"(?: \w+="[^"]*")*)>@')
 
 
 def to_html(
@@ -51,7 +52,7 @@ def to_html(
     label = escape(translate(trc("task", "Done")))
     for mark, state in ((OPEN_TASK, ""), (DONE_TASK, " checked")):
         html = html.replace(mark, f'<input type="checkbox" aria-label="{label}" disabled{state}>')
-    return html
+    return _MENTION.sub(r'\1 class="mention">@', html)
 
 
 def clean(html: str, address: Address, *, image_schemes: Collection[str] = ()) -> str:

@@ -8,6 +8,7 @@ process can append to the log and write the file. See docs/decisions/documents.m
 - `saving`: keeping the file and the document equal
 - `renewal`, `late_edits`: dropping the traces of old edits, and merging what was typed before that
 - `comments`: threads on passages of the text
+- `mentions`: telling the people whom the text names
 - `history`, `history_reading`, `history_deletion`: who has changed what
 - `following`, `unsaved`: moves to another owner; the text for exports and restores
 - `relative_paths`, `pasted_pictures`: the files that a text names

@@ -23,7 +23,7 @@ from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.links import NoSuchLink, open_link
 from penncloud.services.files.tree.cells import is_id
-from penncloud.services.files.tree.document_marks import MOVES
+from penncloud.services.files.tree.document_marks import MOVES, is_markdown
 from penncloud.services.files.tree.entries import (
     VISITOR,
     Denied,
@@ -96,6 +96,10 @@ class Document(Generic[Checked]):
     _row: Row
 
     @property
+    def title(self) -> str:
+        return document_title(self.file.name)
+
+    @property
     def can_edit(self) -> bool:
         return self.file.can_change
 
@@ -111,6 +115,12 @@ class Document(Generic[Checked]):
         if level.right > (Right.EDIT if self.can_edit else Right.READ):
             raise ReadOnly
         return cast("Document[Level]", self)
+
+
+def document_title(name: str) -> str:
+    """Return the name of a file without the ending of Markdown. Other files keep their endings."""
+    stem = name.rpartition(".")[0]
+    return stem if is_markdown(name) and stem.strip() else name
 
 
 async def open_by_id(trees: Trees, visitor: Visitor, document_id: str) -> Document[Read]:

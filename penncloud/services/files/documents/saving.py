@@ -26,6 +26,7 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable, NotInCharset, StoredText
 from penncloud.services.files.documents.differences import compare
 from penncloud.services.files.documents.history.recording import Recording
+from penncloud.services.files.documents.mentions import notify_mentioned
 from penncloud.services.files.documents.replica import Cut, NoSuchDocument, Replica
 from penncloud.services.files.documents.rows import (
     DOCUMENT_ROWS,
@@ -41,12 +42,12 @@ from penncloud.services.files.home.notes import MAX_NOTE_BYTES, check_size
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.aside import is_being_replaced
 from penncloud.services.files.tree.cells import if_unchanged
-from penncloud.services.files.tree.document_marks import MARKS, Mark
+from penncloud.services.files.tree.document_marks import MARKS, Mark, is_markdown
 from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
+from penncloud.store.table import PAGE_CELLS, Conflict, StorageFailed, SubOperation, Unavailable
 
 # The file is written after a pause in the typing, and at intervals during it.
 PAUSE_S: Final = 1.0
@@ -104,6 +105,7 @@ class Saver:
                     return False
                 await self._merge_file(tree, file)
             elif cut.unsaved and not await is_being_replaced(tree, file):
+                await self._notify(file, mark.value.document_id)
                 return await self._save(
                     file, mark.replace(Mark(mark.value.document_id, cut.position))
                 )
@@ -125,6 +127,12 @@ class Saver:
                 await self._complete_save(mark.position)
             else:
                 await self._merge_file(tree, file)
+
+    async def _notify(self, file: Entry, document_id: str) -> None:
+        """This precedes the save, so a crash repeats it. The row of a reader must not prevent the save."""
+        if is_markdown(file.name):
+            with suppress(Unavailable, StorageFailed):
+                await notify_mentioned(self._trees, document_id, self._cut)
 
     async def _save(self, file: Entry, marking: Sequence[SubOperation]) -> bool:
         cut = self._cut

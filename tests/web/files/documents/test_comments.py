@@ -122,7 +122,7 @@ class ThreadTests(CommentCase):
         self.assertIn("only your own", self.write((token, "b"), "other")["error"])
         self.assertEqual(self.ask((token, "a"), "/people", "q=@a").status, 403)
         self.assertEqual(
-            self.news("ann"), [("Zoe (guest) commented on your document", "a.md: better")]
+            self.news("ann"), [("Zoe (guest) commented on your document", "a: better")]
         )
 
     def test_link_for_viewing_has_no_comments(self):
@@ -158,19 +158,19 @@ class NotificationTests(CommentCase):
     def test_owner_and_participants_are_told_while_the_comment_exists(self):
         self.write("bob", "Why?")
         self.write("ann", "Because", "r")
-        self.assertEqual(self.news("ann"), [("bob commented on your document", "a.md: Why?")])
+        self.assertEqual(self.news("ann"), [("bob commented on your document", "a: Why?")])
         for _ in range(3):
-            self.assertEqual(self.news("bob"), [("ann replied to a comment", "a.md: Because")])
+            self.assertEqual(self.news("bob"), [("ann replied to a comment", "a: Because")])
         self.delete("ann", "r")
         self.ask("ann", "/resolve", thread="t", is_resolved=True)
-        self.assertEqual(self.news("bob"), [("ann resolved a comment", "a.md: Why?")])
+        self.assertEqual(self.news("bob"), [("ann resolved a comment", "a: Why?")])
 
     def test_mention_needs_the_right_to_read(self):
         text = "(@Bob), @nobody and @eve."
         self.assertEqual(self.write("ann", text), {"without_access": ["eve"]})
         for _ in range(3):
             self.assertEqual(
-                self.news("bob"), [("ann mentioned you in a comment", f"a.md: {text}")]
+                self.news("bob"), [("ann mentioned you in a comment", f"a: {text}")]
             )
         self.do(self.shares.unshare(self.folder.id, "bob"))
         self.assertEqual(self.news("bob") + self.news("eve"), [])

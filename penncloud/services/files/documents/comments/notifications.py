@@ -1,4 +1,7 @@
-"""Notifications about comments. Their keys are `files/comment/DOCUMENT/THREAD/COMMENT/KIND`."""
+"""Notifications about comments. Their keys are `files/comment/DOCUMENT/THREAD/COMMENT/KIND`.
+
+Those of `documents.mentions` have the same kind as mentions in comments, and are checked here, too.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import FilesError
 
 COMMENTS: Final = Kind("comment", tr("Comments on your documents, and replies to your comments"))
-MENTIONS: Final = Kind("comment_mention", tr("Mentions of you in comments"))
+MENTIONS: Final = Kind("comment_mention", tr("Mentions of you in documents and comments"))
 MAX_NOTIFIED: Final = 100
 
 
@@ -75,6 +78,14 @@ def _url(address: Address, thread: Thread) -> str:
     return f"/file/edit?id={address.key}#comment-{thread.id}"
 
 
+def mentions_prefix(document_id: str) -> str:
+    return f"files/mention/{document_id}/"
+
+
+def mention_url(address: Address) -> str:
+    return f"/file/edit?id={address.key}#mention"
+
+
 async def current_comments(
     trees: Trees, user: str, stored: Sequence[Notification]
 ) -> list[Notification]:
@@ -100,10 +111,13 @@ async def _current_in(
     events = {f"{thread.id}/{x.id}": (thread, x) for thread in threads for x in thread.events}
     found = []
     for each in stored:
-        if event := events.get("/".join(each.key.split("/")[3:5])):
+        if each.key.startswith(mentions_prefix(document_id)):
+            url = mention_url(document.address)
+            found.append(shortened(replace(each, text=document.title, url=url)))
+        elif event := events.get("/".join(each.key.split("/")[3:5])):
             thread, comment = event
             if each.kind == COMMENTS.name or user in mentioned_names(comment.text):
-                text = f"{document.file.name}: {comment.text or thread.comments[0].text}"
+                text = f"{document.title}: {comment.text or thread.comments[0].text}"
                 url = _url(document.address, thread)
                 found.append(shortened(replace(each, text=text, url=url)))
     return found
