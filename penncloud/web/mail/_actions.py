@@ -10,7 +10,7 @@ from penncloud.services.mail.message.automatic import is_automatic
 from penncloud.services.mail.unsubscribing import CannotUnsubscribe
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._messages import MessagePages, ParsedMessage
+from penncloud.web.mail._messages import MessagePages, ParsedMessage, following_moves
 from penncloud.web.mail._places import Places, place_of
 
 # Bytes of each value in the address of the form. Servers and proxies limit its length.
@@ -22,7 +22,7 @@ _ATTENDEES_BYTES: Final = 2000
 class ActionPages(MessagePages):
     def mount(self, places: Places) -> None:
         message = "/<folder_id>/<int:uid>"
-        places.route(f"{message}/new-event")(self.new_event)
+        places.route(f"{message}/new-event")(following_moves(self.new_event))
         places.route(f"{message}/unsubscribe", methods=["POST"], errors={CannotUnsubscribe: 409})(
             self.unsubscribe
         )

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import UTC, datetime
+from functools import wraps
 from io import BytesIO
+from typing import Any
+from urllib.parse import quote as quote_url
 from weakref import WeakKeyDictionary
 from zipfile import ZipFile, ZipInfo
 
@@ -24,16 +27,20 @@ from penncloud.services.formats.zip_format import safe_name
 from penncloud.services.mail.conversations.copies import contains, group_copies
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.former_places import present_place
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage, NoSuchEntry
 from penncloud.services.mail.message import contents, html, mime, plain_text
 from penncloud.services.mail.message.contents import Budget, Contents, Item
 from penncloud.services.mail.message.headers import Headers, parse_date
 from penncloud.services.mail.message.invitation import Invitation, calendar_text, parse_invitation
 from penncloud.services.mail.storage.bodies import NoSuchMessage
+from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import icon as file_icon
 from penncloud.web.mail._layout import MailPages
+from penncloud.web.mail._places import place_of
 
 # Messages that are read and parsed at the same time, and bytes that are read of each.
 _CONCURRENT_PARSERS = 3
@@ -50,6 +57,8 @@ _INTRODUCTION = re.compile(r"(?=.*[0-9@]).{1,500}[:\uff1a]\s*+")
 _MAX_ADDRESSES = 100
 _SHOW_QUOTE = tr("Show quoted text")
 _PLAIN_STYLE = "white-space:pre-wrap;unicode-bidi:plaintext"
+
+_Handler = Callable[..., Awaitable[bytes | None]]
 
 # All pages and endpoints of a frontend share the limit of parsers.
 _slots: WeakKeyDictionary[Cloud, DeferredSemaphore] = WeakKeyDictionary()
@@ -214,6 +223,32 @@ class MessagePages(MailPages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._messages = Messages(context.cloud)
+
+
+async def moved_address(request: WebRequest, folder_id: str, uid: int) -> str | None:
+    """Return the address of a request with the place to which its message has been moved, if any."""
+    place = place_of(request)
+    found = await present_place(place.access.mailbox.row, folder_id, uid)
+    if found is None:
+        return None
+    path, mark, query = quote_url(request.uri, safe="/?&=%+").partition("?")
+    rest = path.split("/")[place.url.count("/") + 3 :]
+    return "/".join([place.url, *map(str, found), *rest]) + mark + query
+
+
+def following_moves(handler: _Handler) -> _Handler:
+    """Let a page of a message redirect if the message has been moved."""
+
+    @wraps(handler)
+    async def respond(request: WebRequest, folder_id: str, uid: int, **values: Any) -> bytes | None:
+        try:
+            return await handler(request, folder_id=folder_id, uid=uid, **values)
+        except MessageNotFound:
+            if address := await moved_address(request, folder_id, uid):
+                return see_other(request, address)
+            raise
+
+    return respond
 
 
 def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:

@@ -23,7 +23,7 @@ class PrintingTests(MailCase):
             self.assertNotIn(absent, text)
         text = (await self.bob.get("/mail/inbox/3?view=print&images=1")).text
         self.assertEqual(("0.png" in text, "2.png" in text), (False, True))
-        self.assertEqual((await self.bob.get("/mail/inbox/2?view=print")).status, 404)
+        self.assertEqual((await self.bob.get("/mail/inbox/9?view=print")).status, 404)
 
     async def test_long_conversation_is_cut_with_a_note(self):
         self.patch(_printing, "MAX_PRINTED", 2)
