@@ -202,7 +202,7 @@ class MailTransfer:
         for flags, entry in messages:
             # A release that is in progress would take the reference that is added next.
             operations.append(RELEASED[entry.id, entry.reference].if_missing())
-            copy = msgspec.structs.replace(entry, added=row.now(), moved=None)
+            copy = msgspec.structs.replace(entry, added=row.now(), moved=None, former_places=())
             operations += add_message(target, copy, flags)
             if entry.message_id not in known:
                 operations += Threads(known).add(entry, revision=None)

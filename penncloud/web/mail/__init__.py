@@ -26,6 +26,7 @@ from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
+from penncloud.web.mail._messages import following_moves
 from penncloud.web.mail._places import MailboxTopic, Places, folder_path, place_of
 from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
@@ -56,14 +57,14 @@ def mount(app: Application, context: WebContext) -> None:
     get("/new", is_personal=True)(mailbox.new_messages)
     get("/<folder_id>")(mailbox.folder)
     post("/<folder_id>/view", is_for_readers=True)(mailbox.switch_view)
-    get(message)(mailbox.message)
-    get(f"{message}/html")(mailbox.html)
+    get(message)(following_moves(mailbox.message))
+    get(f"{message}/html")(following_moves(mailbox.html))
     post(f"{message}/images")(mailbox.images)
-    get(f"{message}/raw")(mailbox.raw)
+    get(f"{message}/raw")(following_moves(mailbox.raw))
 
     attachments = AttachmentPages(context)
-    get(f"{message}/attachments/<int:number>")(attachments.attachment)
-    get(f"{message}/attachments")(attachments.archive)
+    get(f"{message}/attachments/<int:number>")(following_moves(attachments.attachment))
+    get(f"{message}/attachments")(following_moves(attachments.archive))
     post(f"{message}/save", errors={FilesError: 409}, is_for_readers=True)(attachments.save)
 
     changes = ChangePages(context)
@@ -90,7 +91,7 @@ def _mount_writing(places: Places, context: WebContext, mailbox: MailboxPages) -
     get_form("/compose/image")(compose.image)
     get("/drafts/<int:uid>")(_draft_page(compose, mailbox))
     for how in ("reply", "reply-all", "forward", "edit"):
-        get_form(f"{message}/{how}", defaults={"how": how})(compose.page_from)
+        get_form(f"{message}/{how}", defaults={"how": how})(following_moves(compose.page_from))
     max_bytes = context.cluster.max_message_bytes
     post_draft = partial(post, streamed=True, csrf_in_body=True, max_body_bytes=max_bytes)
     post_draft("/send")(compose.send)

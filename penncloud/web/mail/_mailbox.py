@@ -40,7 +40,7 @@ from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._invitations import review_event
-from penncloud.web.mail._messages import MessageNotFound, MessagePages
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, moved_address
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._replies import offers_reply_to_all
@@ -229,7 +229,7 @@ class MailboxPages(MessagePages):
         return json_response(request, {"last_uid": last_uid, "messages": messages})
 
     async def message(self, request: WebRequest, folder_id: str, uid: int) -> bytes | None:
-        """Show a message, or the list if the message is no longer in this folder."""
+        """Show a message, or the list if the message is no longer in this mailbox."""
         if request.query.text("view", "") == "print":
             await self._print(request, folder_id, uid)
             return None
@@ -239,7 +239,8 @@ class MailboxPages(MessagePages):
                 shown_overview(mailbox), self._messages.open(self._mailbox(request), folder_id, uid)
             )
         except MessageNotFound:
-            return see_other(request, place.folder_path(folder_id))
+            moved = await moved_address(request, folder_id, uid)
+            return see_other(request, moved or place.folder_path(folder_id))
         thread = await thread_around(mailbox, parsed.message)
         position = thread.index(parsed.message)
         earlier, later = thread[:position][::-1], thread[position + 1 :]

@@ -359,7 +359,7 @@ class MailTests(MailCase):
             await self.write(self.alice, to="bob", subject=f"s{n}", text="x")
         answer = await self.change(self.bob, "/mail/inbox/2", "move", to="trash")
         self.assertEqual(answer.header("location"), "/mail?to=trash&moved=1")
-        self.assertEqual((await self.bob.get("/mail/inbox/2")).header("location"), "/mail")
+        self.assertEqual((await self.bob.get("/mail/inbox/2")).header("location"), "/mail/trash/1")
         self.assertEqual((await self.bob.get("/mail")).text.count("data-uid="), 2)
         page = (await self.bob.post("/mail/trash/delete", {"uid": "1"})).text
         self.assertIn("Delete this message forever?", page)

@@ -81,6 +81,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     first_date: float | None = None  # `date` before it left the folder Snoozed or Scheduled
     # The recipient of the envelope that reached this mailbox. Empty: the owner's main address, or unknown.
     delivered_to: str = ""
+    former_places: tuple[tuple[str, int], ...] = ()  # folders and UIDs, see `former_places`
 
 
 class Revision(msgspec.Struct, frozen=True):
@@ -369,4 +370,4 @@ def delete_message(folder_id: str, message: ReadMessage) -> list[SubOperation]:
 
 
 def _listed(entry: Entry) -> Entry:
-    return msgspec.structs.replace(entry, fields="")
+    return msgspec.structs.replace(entry, fields="", former_places=())

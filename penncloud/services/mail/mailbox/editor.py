@@ -37,6 +37,7 @@ from penncloud.services.mail.mailbox.cells import (
 )
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS, FolderList
 from penncloud.services.mail.mailbox.folders import JUNK
+from penncloud.services.mail.mailbox.former_places import forget_places, leave_place
 from penncloud.services.mail.mailbox.marks import (
     TRAINING,
     TRAINING_JOB,
@@ -240,8 +241,10 @@ class Editor:
             uid, (flags, entry), version = message
             if is_copy:
                 operations.append(MESSAGES[folder_id, uid].if_version(version))
+                entry = msgspec.structs.replace(entry, former_places=())
             else:
-                operations += delete_message(folder_id, message)
+                entry, recorded = leave_place(entry, folder_id, uid)
+                operations += delete_message(folder_id, message) + recorded
             moved_entry = msgspec.structs.replace(entry, added=now, moved=moved_by)
             if adapts_flags:
                 flags = filed(flags, folder_id, target, is_undo=is_undo)
@@ -309,7 +312,7 @@ class Editor:
         for message in messages:
             uid, (_, entry), _ = message
             deleted[uid] = entry
-            operations += delete_message(folder_id, message)
+            operations += delete_message(folder_id, message) + forget_places(entry)
             operations.append(RELEASED[entry.id, entry.reference].mark())
         return deleted, operations
 
