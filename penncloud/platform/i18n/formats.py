@@ -56,6 +56,14 @@ def _pattern(skeleton: str, region: str) -> Any:
     )
 
 
+def hour_text(moment: datetime) -> str:
+    """Return the hour for a scale: "3 PM" if the reader's clock has twelve hours, or else "15"."""
+    data: Any = find_region(reader_locale.get().region)
+    if data is None or "H" in data.time_formats["short"].pattern:
+        return str(moment.hour)
+    return str(data.datetime_skeletons["h"].apply(moment, data))
+
+
 def first_weekday() -> int:
     """Return the first day of the reader's week. Monday is 0."""
     data = find_region(reader_locale.get().region)

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import answers_of
-from penncloud.services.calendars.view import BusyTimes, CalendarView
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
 
 # A parameter of the owner's ATTENDEE line: the invitation has come only through a group or a list.
 UNNAMED: Final = "X-PENNCLOUD-UNNAMED"
@@ -37,6 +37,11 @@ def is_unnamed_and_open(event: Component) -> bool:
     )
 
 
+def is_of_other_member(view: CalendarView[BusyTimes], item: Item) -> bool:
+    """Return whether an event in the calendar of the user's group is somebody else's private one."""
+    return view.is_of_own_group and item.is_masked
+
+
 async def busy_times(
     views: Iterable[CalendarView[BusyTimes]],
     start_s: float,
@@ -45,14 +50,20 @@ async def busy_times(
     addresses: Collection[str] = (),
     *,
     without_uid: str = "",
+    is_for_person: bool = False,
 ) -> list[Busy]:
-    """Return the busy times within a range, in order and merged. Raises TooManyRepetitions."""
+    """Return the busy times within a range, in order and merged. Raises TooManyRepetitions.
+
+    is_for_person: the times are those of the user of the views, not those of the calendars.
+    """
     found = []
     for view in views:
         for each in await view.occurrences(start_s, end_s, zone):
             event = each.occurrence.component
             if is_unnamed_and_open(event):
                 continue  # It would tell the organizer who is in the group.
+            if is_for_person and is_of_other_member(view, each.item):
+                continue
             kind = busy_kind(event, addresses)
             if kind and each.end_s > each.start_s and each.item.uid != without_uid:
                 found.append(Busy(max(each.start_s, start_s), min(each.end_s, end_s), kind))

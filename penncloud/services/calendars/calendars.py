@@ -131,10 +131,6 @@ class Calendars:
         right = Right.READ if shows_details else Right.NONE
         return self._view("", collection, right, is_of_group=is_of_group)
 
-    async def personal_properties(self, user: str) -> list[dict[str, str]]:
-        """Return the user's own properties of each shared calendar, also after its share has ended."""
-        return await self._personal_row(user).values(PERSONAL)
-
     async def visited(self, user: str) -> AsyncIterator[CalendarView[Manage]]:
         """Yield the calendars of others that can have alarms or private events of a user, like `owned_by`."""
         async for mark in self._personal_row(user).scan(VISITED):
@@ -291,7 +287,9 @@ class Calendars:
         ):
             return None
         personal = await self._personal_row(user).get(PERSONAL[owner, collection.id], {})
-        return self._view(user, collection, right, personal, is_of_group=bool(group))
+        view = self._view(user, collection, right, personal, is_of_group=bool(group))
+        view.is_of_own_group = group is not None and user in group.members
+        return view
 
     async def _room(self, user: str, collection: Collection) -> CalendarView[BusyTimes]:
         personal = await self._personal_row(user).get(PERSONAL[ROOMS, collection.id], {})

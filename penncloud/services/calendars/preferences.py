@@ -12,12 +12,11 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import both
 from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES
-from penncloud.services.calendars.view import BusyTimes, CalendarView
+from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView
 from penncloud.services.collections.collections import BadCollection
 
 TRANSPARENCY: Final = "transparency"  # a key of `CalendarView.properties`, with one of these:
@@ -61,18 +60,15 @@ async def set_preferences(calendars: Calendars, user: str, chosen: Preferences) 
 
 
 def transparency_of(view: CalendarView[BusyTimes]) -> str:
-    """Without a choice, the user's own calendars are opaque, except for subscriptions."""
-    usual = OPAQUE if view.is_own and view.can_write else TRANSPARENT
+    """Without a choice, those of the user and the user's groups are opaque, except for subscriptions."""
+    is_attended = view.is_own or view.is_of_own_group
+    usual = OPAQUE if is_attended and SOURCE not in view.collection.properties else TRANSPARENT
     return view.properties.get(TRANSPARENCY, usual)
 
 
 async def opaque_calendars(calendars: Calendars, user: str) -> list[CalendarView[BusyTimes]]:
     """Return the calendars whose events make a user busy."""
-    own, personal = await both(calendars.owned_by(user), calendars.personal_properties(user))
-    # Opening the shared calendars takes several round trips, which this saves for most users.
-    counts_shared = any(each.get(TRANSPARENCY) == OPAQUE for each in personal)
-    views = await calendars.of(user) if counts_shared else own
-    return [each for each in views if transparency_of(each) == OPAQUE]
+    return [each for each in await calendars.of(user) if transparency_of(each) == OPAQUE]
 
 
 def takes_invitations(view: CalendarView[BusyTimes]) -> bool:

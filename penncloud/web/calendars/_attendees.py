@@ -10,6 +10,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import Listed, message_of, reader_locale, tr, trc, trn
+from penncloud.platform.i18n.formats import hour_text
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.busy import Busy
 from penncloud.services.calendars.ical.components import Component
@@ -176,7 +177,7 @@ class _Bar:
         return [
             (
                 self.part(x.timestamp(), x.timestamp())[0],
-                date_text(x, "Ed") if days > 1 else str(x.hour),
+                date_text(x, "Ed") if days > 1 else hour_text(x),
             )
             for x in moments
         ]

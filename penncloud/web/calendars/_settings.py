@@ -7,7 +7,15 @@ from datetime import time
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.preferences import Preferences, preferences_of, set_preferences
+from penncloud.services.calendars.preferences import (
+    OPAQUE,
+    TRANSPARENCY,
+    TRANSPARENT,
+    Preferences,
+    preferences_of,
+    set_preferences,
+    transparency_of,
+)
 from penncloud.services.calendars.reader_reminders import offered_choice
 from penncloud.services.calendars.view import COLOR, HIDDEN, BusyTimes, CalendarView
 from penncloud.services.collections.collections import DEFAULT, BadCollection
@@ -54,6 +62,8 @@ class SettingsPages(Pages):
         title, color = request.form().text("title"), request.form().text("color", color_of(view))
         try:
             changes = {} if color == color_of(view) else {COLOR: color}
+            if sent := request.form().all("transparency"):
+                changes[TRANSPARENCY] = OPAQUE if OPAQUE in sent else TRANSPARENT
             stored = view.title if title == translate(view.shown_title) else title
             await self._cloud.calendars.update(view, title=stored, properties=changes)
         except BadCollection as error:
@@ -97,6 +107,7 @@ class SettingsPages(Pages):
             color=color,
             colors=COLORS if present in COLORS else COLORS | {present: tr("As set in an app")},
             max_title=MAX_TITLE_CHARACTERS,
+            is_opaque=view and transparency_of(view) == OPAQUE,
             choice=view and offered_choice(view),
             can_share=view and view.can_manage,
             can_leave=view and await self._cloud.feature(CalendarsFeature).sharing.can_leave(view),

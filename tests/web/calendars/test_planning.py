@@ -6,6 +6,7 @@ import re
 from types import SimpleNamespace
 from urllib.parse import urlsplit
 
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import unfold
 from tests.services.calendars.case import event
 from tests.web.calendars.test_pages import JSON, MONDAY, PagesCase
@@ -33,12 +34,74 @@ class PlanningCase(PagesCase):
         return await self.save(await self.form(url), **fields)
 
 
-class SuggestionTests(PlanningCase):
+class SuggestionCase(PlanningCase):
     async def suggested(self, start="2023-12-01T14:00", **fields):
         form = await self.form(f"/calendar/new?start={start}")
         fields = form.fields | {"attendees": "grace"} | fields
         self.text = (await self.browser.post("/calendar/free-times", fields)).text
         return re.findall('data-start="2023-([^"]*)"', self.text)
+
+
+class GroupCalendarTests(SuggestionCase):
+    """ada plans a meeting with grace, whose group has an event until 16:00."""
+
+    async def add_group_event(self, *lines, author="grace", members=("grace", "admin")):
+        await self.cloud.groups.create("lab", members=members)
+        await self.cloud.groups.update("lab", has_calendar=True)
+        view = await self.cloud.calendars.open(author, "lab~default")
+        times = "DTSTART:20231201T130000Z", "DTEND:20231201T150000Z"
+        await view.put("a", event(*times, "SUMMARY:Budget", *lines), schedules=False)
+
+    async def is_avoided(self):
+        return {"12-01T16:00": True, "12-01T14:15": False}[(await self.suggested())[0]]
+
+    async def test_it_makes_members_busy_and_tells_no_details(self):
+        await self.add_group_event()
+        self.assertTrue(await self.is_avoided())
+        self.assertNotRegex(self.text, r"Budget|\blab\b")
+        await self.cloud.groups.update("lab", has_calendar=False)
+        self.assertFalse(await self.is_avoided())
+
+    async def test_a_share_with_somebody_outside_the_group_does_not(self):
+        await self.add_group_event(author="admin", members=["admin"])
+        view = await self.cloud.calendars.as_owner("lab")
+        await self.cloud.feature(CalendarsFeature).sharing.share(view, ["grace"], "write")
+        self.assertFalse(await self.is_avoided())
+
+    async def test_a_private_event_makes_its_author_busy(self):
+        await self.add_group_event("CLASS:PRIVATE")
+        self.assertTrue(await self.is_avoided())
+
+    async def test_a_private_event_leaves_other_members_free(self):
+        await self.add_group_event("CLASS:PRIVATE", author="admin")
+        self.assertFalse(await self.is_avoided())
+
+    async def test_a_member_who_has_declined_is_free(self):
+        address = self.cloud.scheduling.addresses.main("grace")
+        await self.add_group_event(f"ATTENDEE;PARTSTAT=DECLINED:mailto:{address}")
+        self.assertFalse(await self.is_avoided())
+
+    async def test_a_member_can_switch_it_off_and_on(self):
+        await self.add_group_event()
+        grace, path = await self.browser_of("grace"), "/calendar/lab~default/settings"
+        await grace.get(path)
+        for sent, is_busy in (
+            ([], True),
+            (["transparent"], False),
+            ([], False),
+            (["transparent", "opaque"], True),
+        ):
+            await grace.post(path, {"title": "lab", "transparency": sent})
+            self.assertEqual(await self.is_avoided(), is_busy)
+
+
+class SuggestionTests(SuggestionCase):
+    async def test_the_hours_above_the_busy_times_are_those_of_the_region(self):
+        for region, expected in (("en-US", "3 PM"), ("en-GB", "15"), ("de", "15")):
+            self.browser.headers = self.browser.headers | {"Accept-Language": region}
+            await self.suggested()
+            marks = re.findall("<text [^>]*>(.*?)<", self.text)
+            self.assertEqual(marks[2].split(), expected.split())
 
     async def test_they_avoid_attendees_rooms_and_weekends_and_tell_no_titles(self):
         grace = await self.cloud.calendars.open("grace")

@@ -67,7 +67,13 @@ class Availability:
         else:
             return None
         return off + await busy_times(
-            views, start_s, end_s, zone, [*own, address], without_uid=without_uid
+            views,
+            start_s,
+            end_s,
+            zone,
+            [*own, address],
+            without_uid=without_uid,
+            is_for_person=True,
         )
 
 

@@ -12,7 +12,7 @@ from attrs import evolve, frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.rights import NotAllowed
-from penncloud.services.calendars.busy import busy_kind
+from penncloud.services.calendars.busy import busy_kind, is_of_other_member
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import Occurrence
@@ -182,7 +182,9 @@ class MailedEvents:
             )
             for view in await opaque_calendars(self._calendars, user)
             for x in await view.occurrences(*asked.span(zone), zone)
-            if x.item.uid != uid and busy_kind(event := x.occurrence.component, own)
+            if x.item.uid != uid
+            and not is_of_other_member(view, x.item)
+            and busy_kind(event := x.occurrence.component, own)
         ]
         return sorted(found, key=lambda each: each.start_s)[:MAX_OTHER_EVENTS]
 
