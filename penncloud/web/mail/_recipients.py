@@ -26,6 +26,7 @@ from penncloud.services.identity.rows import find_name
 from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.services.mail.addresses.destinations import Author, MembersOnly, Resolved
 from penncloud.services.mail.message.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
+from penncloud.services.mail.search.senders import find_senders
 from penncloud.services.mail.sending.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.sending.sending import InvalidMessage, Recipients
 from penncloud.web.core import people_field
@@ -42,6 +43,8 @@ _MAX_NAME_CHARS: Final = 64
 # Problems of one field that are shown at a time.
 _MAX_PROBLEMS: Final = 3
 _MAX_SUGGESTIONS: Final = 12
+# With so many from other sources, the mailbox is not searched for people who have written.
+_ENOUGH_SUGGESTIONS: Final = 5
 _RESOLVED_AT_ONCE: Final = 16
 MAX_TYPED_ATTENDEE_BYTES: Final = 80_000
 
@@ -89,6 +92,12 @@ class RecipientPages(Pages):
             key = each.value if each.members else each.detail.lower()
             if key not in known or not key.endswith(own_domain):
                 known[key] = each
+        if len(known) < _ENOUGH_SUGGESTIONS:
+            mail = self._cloud.mail
+            mailbox = mail.shared.own(user).mailbox
+            for sender in await find_senders(mailbox, text, mail.addresses.is_local):
+                choice = _choice(sender.address, Person(sender.address, sender.name))
+                known.setdefault(sender.address.lower(), choice)
         choices = list(known.values())[:_MAX_SUGGESTIONS]
         return people_field.suggestions(self._context, request, choices)
 

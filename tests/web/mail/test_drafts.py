@@ -11,6 +11,8 @@ from twisted.internet import reactor
 
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.mail.addresses.aliases import Aliases
+from penncloud.services.mail.mailbox.additions import NewEntry
+from penncloud.services.mail.message.summary import summarize
 from tests.harness.memory_table import READS
 from tests.web.frontend import Answer, Browser, start_frontend
 from tests.web.mail.test_mail import Files, MailCase, multipart
@@ -263,6 +265,40 @@ class SuggestionTests(MailCase):
         self.assertEqual(await self.suggestions("ann@x"), ["Ann Bower <ann@x.org>"])
         for text in ("", "zzz", "%C3%BC%00"):
             self.assertEqual(await self.suggestions(text), [])
+
+    async def receive(self, sender: str, folder: str = "inbox", return_path: str = "x@x.org"):
+        raw = f"From: {sender}\r\nSubject: s\r\n\r\nText".encode()
+        writer = await self.bodies().open()
+        await writer.write(raw)
+        await writer.finish(["inbox/alice"])
+        new = NewEntry(writer.message_id, writer.message_id, summarize(raw, len(raw)), return_path)
+        await self.frontend.context.cloud.mail.mailbox("alice").additions.add(folder, new)
+
+    async def test_people_who_have_written_are_found_by_name_and_address(self) -> None:
+        await self.receive("Zoë Meier <z.meier@uni.example>", "archive")
+        await self.receive("王小明 <wang@x.org>")
+        for text in ("zoe", "MEI", "zo+me", "meier,+z", "z.meier@un", "uni.ex"):
+            found = await self.suggestions(text)
+            self.assertEqual(found, ["Zoë Meier <z.meier@uni.example>"], text)
+        self.assertEqual(await self.suggestions("%E7%8E%8B"), ["王小明 <wang@x.org>"])
+        self.assertNotIn("Meier", (await self.bob.get("/mail/recipients?q=mei")).text)
+        await self.alice.post("/mail/archive/move", {"uid": "1", "to": "junk"})
+        self.assertEqual(await self.suggestions("mei"), [])
+
+    async def test_senders_come_last_and_once_and_rename_nobody(self) -> None:
+        await self.write(self.alice, to="Kim Old <old@x.org>", subject="s", text="x")
+        for sender in ("Kim New <new@x.org>", "Kim New <new@x.org>", "Kim Other <OLD@x.org>"):
+            await self.receive(sender)
+        found = await self.suggestions("kim")
+        self.assertEqual(found, ["Kim Old <old@x.org>", "Kim New <new@x.org>"])
+
+    async def test_junk_bounces_programs_and_borrowed_names_are_not_suggested(self) -> None:
+        await self.receive("Shop <a@x.org>", "junk")
+        await self.receive("Shop <postmaster@x.org>", return_path="")
+        for address in ("no-reply@x.org", "MAILER-DAEMON@x.org", "bob@penncloud", "broken"):
+            await self.receive(f"Shop <{address}>")
+        await self.receive('"shop@bank.example" <other@x.org>')
+        self.assertEqual(await self.suggestions("shop"), ["other@x.org"])
 
     async def test_suggestions_read_each_source_once(self) -> None:
         """Suggestions need two reads, in addition to that of the session."""

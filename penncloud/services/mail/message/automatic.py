@@ -60,8 +60,13 @@ def allows_reply(headers: Headers, return_path: str) -> bool:
         or {b"all", b"oof"}.intersection(_keywords(headers, "x-auto-response-suppress"))
         or any(headers.text(each).lower().startswith("yes") for each in _SPAM_FIELDS)
         or headers.text("content-type").lower().startswith("multipart/report")
-        or any(_PROGRAM.search(each.rpartition("@")[0]) for each in senders)
+        or any(map(is_address_of_program, senders))
     )
+
+
+def is_address_of_program(address: str) -> bool:
+    """Return whether an address says that no person reads its mail, as `no-reply@` does."""
+    return _PROGRAM.search(address.rpartition("@")[0]) is not None
 
 
 def _keywords(headers: Headers, name: str) -> Iterator[bytes]:
