@@ -23,7 +23,8 @@ from penncloud.services.mail.imports.status_fields import own_fields
 from penncloud.services.mail.mailbox.cells import added_fields
 from penncloud.services.mail.mailbox.folders import SEPARATOR, Folder, unused_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
-from penncloud.services.mail.settings.mail_settings import image_senders, read_settings
+from penncloud.services.mail.settings.mail_settings import image_senders
+from penncloud.services.mail.settings.signatures import read_with_signatures
 from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
 
 # What file systems refuse, and the names that make a directory part of another format of mail.
@@ -42,7 +43,9 @@ async def export_mailbox(
     exists = await mailbox.row.open_existing()
     folders = [each.folder for each in await mailbox.folders()] if exists else []
     names = {each.id: each.name for each in folders}
-    settings = msgspec.to_builtins(await read_settings(mailbox))
+    stored, signatures = await read_with_signatures(mailbox)
+    settings = msgspec.to_builtins(stored)
+    settings["signatures"] = msgspec.to_builtins({x: signatures.of(x) for x in addresses})
     filters = [each | {"folder": names.get(each["folder"])} for each in settings.pop("filters")]
     del settings["has_push"], settings["junk_model"]
     settings["image_senders"] = await image_senders(mailbox)

@@ -24,7 +24,8 @@ from penncloud.services.mail.message.html import embedded_images
 from penncloud.services.mail.message.typed_addresses import one_line
 from penncloud.services.mail.sending.outbox import max_attachment_bytes
 from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage
-from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
+from penncloud.services.mail.settings.mail_settings import change_settings
+from penncloud.services.mail.settings.signatures import read_with_signatures
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
@@ -72,14 +73,13 @@ class ComposePages(MessagePages):
             raise WebError(404, tr("This draft has been sent or deleted."))
         to, subject = (one_line(request.query.text(name, "")) for name in ("to", "subject"))
         draft = Draft(to=to, subject=subject, text=request.query.text("text", ""))
-        if not draft.text:  # A list server would read the signature as further commands.
-            prefill.add_signature(draft, await self._signature(request))
         own = await self._cloud.mail.addresses.sender_addresses(place_of(request).owner)
         if uid := request.query.integer("uid", 0, 0, MAX_UID):
             folder_id = request.query.text("folder", INBOX)
             original = await self._messages.open(self._mailbox(request), folder_id, uid)
             draft.sender = await self._usable(request, subscribed_addresses(original, own), own)
-        return await self._page(request, draft, [], own=own)
+        # A list server would read a signature after the given text as further commands.
+        return await self._page(request, draft, [], own=own, adds_signature=not draft.text)
 
     async def _usable(self, request: WebRequest, wanted: Sequence[str], own: Sequence[str]) -> str:
         """Return the first address from which the user can send, or "". `own` lacks those with a tag."""
@@ -173,10 +173,9 @@ class ComposePages(MessagePages):
         if how == "resume":
             authors = [each.address for each in replies.addresses(original, "from")[:1]]
             draft.sender = await self._usable(request, authors, own) or draft.sender
-        if how in ("reply", "reply-all", "forward"):
-            prefill.add_signature(draft, await self._signature(request))
         draft.folder, draft.uid = folder_id, str(uid)
-        return await self._page(request, draft, attachments, own=own)
+        is_new = how in ("reply", "reply-all", "forward")
+        return await self._page(request, draft, attachments, own=own, adds_signature=is_new)
 
     async def _page(
         self,
@@ -185,12 +184,17 @@ class ComposePages(MessagePages):
         attachments: Sequence[StoredAttachment],
         problem: str = "",
         own: Sequence[str] = (),
+        *,
+        adds_signature: bool = False,
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
         owner, local_addresses = place_of(request).owner, self._cloud.mail.addresses
+        settings, signatures = await read_with_signatures(self._mailbox(request))
+        if adds_signature:
+            prefill.add_signature(draft, signatures.of(self._sender(request, draft)))
         if draft.folder != DRAFTS and not draft.is_plain:
-            draft.is_plain = (await read_settings(self._mailbox(request))).writes_plain_text
+            draft.is_plain = settings.writes_plain_text
         # Browsers without scripts send no HTML.
         if not (draft.is_plain or draft.html):
             draft.html = plain_text.to_html(draft.text)
@@ -200,7 +204,7 @@ class ComposePages(MessagePages):
             attachments = []
         # Scripts show images in the text from memory.
         policy = CONTENT_SECURITY_POLICY.replace("img-src", "img-src blob:")
-        # The page of a message shows the form in a frame, below the conversation.
+        # Other pages show the form in a frame: below a conversation, or in a docked window.
         is_inline = request.query.text("inline", "") == "1"
         if is_inline:
             policy = policy.replace("frame-ancestors 'none'", "frame-ancestors 'self'")
@@ -221,6 +225,12 @@ class ComposePages(MessagePages):
             is_inline=is_inline,
             is_locked=draft.kind == "reply" and not is_unlocked,
             senders=senders,
+            main_signature=signatures.main,
+            signatures={
+                each: signature
+                for each in senders
+                if (signature := signatures.of(each)) != signatures.main
+            },
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
             **await self._frame(request),
         )
@@ -382,17 +392,16 @@ class ComposePages(MessagePages):
             raise WebError(422, sentence(problem))
         return await self._page(request, draft, stored, sentence(problem))
 
-    async def _signature(self, request: WebRequest) -> str:
-        return (await read_settings(self._mailbox(request))).signature
-
     async def _is_empty(self, request: WebRequest, message: OutgoingMessage) -> bool:
         """Return whether a draft contains at most the signature."""
         has_recipients = message.to or message.cc or message.bcc
         has_files = message.images is not None or message.attachments is not None
         if has_recipients or message.subject or has_files:
             return False
-        words = message.text.split()
-        return not words or words == (await self._signature(request)).split()
+        if not (words := message.text.split()):
+            return True
+        _, signatures = await read_with_signatures(self._mailbox(request))
+        return words == signatures.of(message.sender.address).text.split()
 
     # -- saved drafts ----------------------------------------------------------------------------
 

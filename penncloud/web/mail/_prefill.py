@@ -15,6 +15,7 @@ from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.message import plain_text
 from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, ForwardedPart
 from penncloud.services.mail.message.typed_addresses import as_typed
+from penncloud.services.mail.settings.signatures import Signature
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._draft import TOKEN, Draft
 from penncloud.web.mail._messages import ParsedMessage
@@ -157,11 +158,12 @@ def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Sequence[str
     return draft
 
 
-def add_signature(draft: Draft, signature: str) -> None:
+def add_signature(draft: Draft, signature: Signature) -> None:
     """Insert the user's signature above the quoted message, with empty lines for the new text."""
-    if signature:
-        draft.text = f"\n\n{signature}{draft.text}"
-        draft.html = f"{2 * _EMPTY_LINE}{plain_text.to_html(signature)}{draft.html}"
+    if signature.text:
+        draft.text = f"\n\n{signature.text}{draft.text}"
+    if signature.html:
+        draft.html = f"{2 * _EMPTY_LINE}{signature.html}{draft.html}"
 
 
 def _reply_subject(subject: str) -> str:

@@ -90,6 +90,18 @@ class WritingTests(MailCase):
         reply = (await self.bob.get(f"{await self.only(self.bob)}/reply")).text
         self.assertIn(f'data-name="{_IMAGE}"', reply)
 
+    async def test_pasted_structure_reaches_the_recipient(self) -> None:
+        pasted = (
+            '<h2>Plan</h2><ol start="3"><li>Spin</li></ol><pre>a  b</pre><section>One</section>'
+            '<address><span style="text-decoration-line:line-through">Two</span></address>'
+            "<table><tfoot><tr><td>Sum</td></tr></tfoot></table>"
+        )
+        await self.post("/mail/send", await self.form(to="bob", html=pasted))
+        message = await self.received()
+        self.assertIn(pasted, message.get_body().get_content())
+        lines = message.get_body(("plain",)).get_content().splitlines()
+        self.assertEqual([x for x in lines if x], ["Plan", "3. Spin", "a  b", "One", "Two", "Sum"])
+
     async def test_signature(self) -> None:
         """The signature is between the new text and the quote. A signature alone creates no draft."""
         signature = "Alice\nWonderland & Co."

@@ -54,7 +54,7 @@ def _names(names: str) -> frozenset[str]:
     return frozenset(names.split())
 
 
-_TAGS = set(nh3.ALLOWED_TAGS) | {"font", "center", "u", "s", "img"}
+_TAGS = set(nh3.ALLOWED_TAGS) | {"font", "center", "u", "s", "img", "address", "section", "tfoot"}
 _ATTRIBUTES = _names(
     "align alt bgcolor border cellpadding cellspacing class color colspan dir face height href id"
     " lang rowspan size src start style title type valign width"
@@ -66,7 +66,7 @@ _WRITTEN_STYLES = _names(
     " font-size font-style font-weight height letter-spacing line-height list-style-type margin"
     " margin-bottom margin-left margin-right margin-top max-width min-width padding padding-bottom"
     " padding-left padding-right padding-top text-align text-decoration text-indent text-transform"
-    " vertical-align white-space width"
+    " text-decoration-line vertical-align white-space white-space-collapse width"
 )
 _VOID = {"area", "br", "col", "hr", "img", "wbr"}
 # Elements whose content is not HTML and is not shown.

@@ -16,7 +16,7 @@ _MAX_LEVEL: Final = 10
 # Blocks with an empty line above and below. A quote follows its introduction directly.
 _SPACED: Final = frozenset({"h1", "h2", "h3", "h4", "h5", "h6", "ol", "p", "pre", "table", "ul"})
 _LINES: Final = {"address", "article", "blockquote", "center", "dd", "div", "dl", "dt", "hr", "li"}
-_BLOCKS: Final = _SPACED | _LINES | {"section", "tr"}
+_BLOCKS: Final = _SPACED | _LINES | {"caption", "figcaption", "footer", "header", "section", "tr"}
 
 
 @define
@@ -92,7 +92,9 @@ class _Writer:
         if name == "blockquote":
             self.quotes += 1
         elif name in ("ul", "ol"):
-            self.lists.append(_List(0 if name == "ol" else None))
+            start = attributes(source).get("start", "")
+            first = int(start) if re.fullmatch("[0-9]{1,9}", start) else 1
+            self.lists.append(_List(first - 1 if name == "ol" else None))
         elif name == "li" and self.lists:
             innermost = self.lists[-1]
             if innermost.number is not None:

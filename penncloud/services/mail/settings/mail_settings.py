@@ -60,7 +60,7 @@ class MailSettings(msgspec.Struct, frozen=True):
     writes_plain_text: bool = False  # new messages begin without formatting
     # For the field From of a group. Until the migration, also of a user without a full name.
     sender_name: str = ""
-    signature: str = ""  # plain text
+    signature: str = ""  # the main one as plain text, see `signatures`
     forwarding: AutoForward = AutoForward()
     # A reader gets push messages. It is here because delivery knows the settings without a read.
     has_push: bool = False
@@ -106,7 +106,7 @@ class MailSettings(msgspec.Struct, frozen=True):
 
 
 _AS_JSON: Final = json_of(MailSettings)
-_SETTINGS: Final = MAILBOX_ROWS.column(
+SETTINGS: Final = MAILBOX_ROWS.column(
     "settings", _AS_JSON, "filters, forwarding, vacation reply, name and signature"
 )
 _AS_STORED: Final = Layout().column("settings", BYTES, "the same cell, for a condition on it")
@@ -116,13 +116,13 @@ _IMAGE_SENDERS: Final = MAILBOX_ROWS.column(
 
 
 async def read_settings(mailbox: Mailbox[Read]) -> MailSettings:
-    return await mailbox.row.get(_SETTINGS) or MailSettings()
+    return await mailbox.row.get(SETTINGS) or MailSettings()
 
 
 async def change_settings(
     mailbox: Mailbox[Edit], change: Callable[[MailSettings], MailSettings]
 ) -> None:
-    await mailbox.row.update(_SETTINGS, lambda old: change(old or MailSettings()))
+    await mailbox.row.update(SETTINGS, lambda old: change(old or MailSettings()))
 
 
 @frozen
@@ -140,7 +140,7 @@ class KnownSettings:
         return _NOT_SET
 
 
-_NOT_SET: Final = KnownSettings(MailSettings(), _SETTINGS.if_missing(), 0)
+_NOT_SET: Final = KnownSettings(MailSettings(), SETTINGS.if_missing(), 0)
 
 
 async def image_senders(mailbox: Mailbox[Read]) -> list[str]:

@@ -1,0 +1,137 @@
+"""The signatures of a mailbox: a main one, and others for single addresses.
+
+They have a cell of their own, because delivery reads the settings, and servers of 0.5 drop the fields that
+they do not know. Those servers use and change only `MailSettings.signature`. So the main signature has its
+formatting only while its text equals that field.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.services.base.records import json_of
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.formats.addresses import comparable
+from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
+from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.message import html, plain_text
+from penncloud.services.mail.settings.mail_settings import SETTINGS, MailSettings, change_settings
+
+MAX_SIGNATURE_CHARS: Final = 2_000
+MAX_HTML_CHARS: Final = 20_000
+# Of the signatures of single addresses together.
+MAX_TOTAL_BYTES: Final = 256 * 1024
+
+_EMPTY_LINE: Final = "<div><br></div>"
+_IMAGE: Final = re.compile(r'<img\b(?:[^">]|"[^"]*+")*+>')
+_BLOCK: Final = re.compile(r"<(?:div|p|h\d|[ou]l|table|blockquote|pre)\b")
+
+
+class BadSignature(PennCloudError):
+    """A signature cannot be stored."""
+
+
+class Signature(msgspec.Struct, frozen=True):
+    """A signature for plain messages, and for those with formatting. `html` is sanitised."""
+
+    text: str = ""
+    html: str = ""
+
+    @staticmethod
+    def from_text(text: str) -> Signature:
+        return Signature(text, plain_text.to_html(text) if text else "")
+
+    @staticmethod
+    def from_html(source: str) -> Signature:
+        """Images stay only if they are on a web server. Raises BadSignature."""
+        body, is_cut = html.clean([source])
+        if is_cut or len(body) > MAX_HTML_CHARS:
+            raise BadSignature(tr("The signature has too much formatting."))
+        body = _IMAGE.sub(lambda tag: tag[0] if html.has_remote_images(tag[0]) else "", body)
+        while body != (trimmed := body.removeprefix(_EMPTY_LINE).removesuffix(_EMPTY_LINE)):
+            body = trimmed
+        text = plain_text.from_html(body).strip()
+        if not text and "<img" not in body:
+            return Signature()
+        # Mail programs recognize the separator by its space (RFC 3676, 4.3).
+        text = re.sub(r"\A--\n", "-- \n", text)
+        return Signature(text, body if _BLOCK.match(body) else f"<div>{body}</div>")
+
+
+class _Stored(msgspec.Struct, frozen=True):
+    main: Signature = Signature()
+    by_address: dict[str, Signature] = {}
+
+
+_SIGNATURES: Final = MAILBOX_ROWS.column(
+    "signatures", json_of(_Stored), "the main signature with formatting, and those of addresses"
+)
+
+
+@frozen
+class Signatures:
+    main: Signature
+    by_address: Mapping[str, Signature]
+
+    def has_own(self, address: str) -> bool:
+        return comparable(address) in self.by_address
+
+    def of(self, address: str) -> Signature:
+        """Return the signature of an address, or of the same without its tag, or else the main one."""
+        key = comparable(address)
+        untagged = re.sub(r"\+[^@]*", "", key)
+        return self.by_address.get(key) or self.by_address.get(untagged) or self.main
+
+
+async def read_with_signatures(mailbox: Mailbox[Read]) -> tuple[MailSettings, Signatures]:
+    """Return the settings and the signatures, with one read."""
+    slots = await mailbox.row.read_many((SETTINGS, _SIGNATURES))
+    settings, stored = slots[0].value_or(MailSettings()), slots[1].value_or(_Stored())
+    is_current = stored.main.text == settings.signature
+    main = stored.main if is_current else Signature.from_text(settings.signature)
+    return settings, Signatures(main, stored.by_address)
+
+
+async def set_main_signature(mailbox: Mailbox[Edit], signature: Signature) -> None:
+    """Raises BadSignature."""
+    _check_length(signature)
+    await mailbox.row.update(_SIGNATURES, lambda old: replace(old or _Stored(), main=signature))
+    await change_settings(mailbox, lambda old: replace(old, signature=signature.text))
+
+
+async def set_signature(
+    mailbox: Mailbox[Edit], address: str, signature: Signature | None, own: Collection[str]
+) -> None:
+    """Set the signature of one of the `own` addresses. With None, it has the main one again.
+
+    The signatures of former addresses are deleted. Raises BadSignature.
+    """
+    key, allowed = comparable(address), set(map(comparable, own))
+    if key not in allowed:
+        raise BadSignature(tr("Choose one of your addresses as the sender."))
+    _check_length(signature or Signature())
+
+    def change(old: _Stored | None) -> _Stored:
+        old = old or _Stored()
+        changed = {**old.by_address, key: signature}
+        kept = {x: each for x, each in changed.items() if x in allowed and each is not None}
+        if len(msgspec.json.encode(kept)) > MAX_TOTAL_BYTES:
+            raise BadSignature(tr("Together, the signatures are too long. Shorten or remove one."))
+        return replace(old, by_address=kept)
+
+    await mailbox.row.update(_SIGNATURES, change)
+
+
+def _check_length(signature: Signature) -> None:
+    if len(signature.text) > MAX_SIGNATURE_CHARS:
+        raise BadSignature(
+            tr("The signature can have up to {limit} characters.", limit=MAX_SIGNATURE_CHARS)
+        )
