@@ -2,7 +2,7 @@
 
 import { showWarningOf } from "../files/name-warning.js";
 import { pickFolder } from "../files/picker.js";
-import { createTransfer } from "../files/transfers.js";
+import { storeFile } from "../files/storing.js";
 import { getJson } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
 import { sizeText } from "../core/sizes.js";
@@ -61,7 +61,7 @@ async function upload(row, folder) {
   }
   const showProgress = (sent) => (row.querySelector("small").textContent = tr("{sent} of {total}", { sent: sizeText(sent), total: sizeText(file.size) }));
   // With the same id, a repetition after a lost response stores no second file.
-  await createTransfer({ id: item.id, file, folder, name }, { keep: "both" }, showProgress).send();
+  await storeFile({ id: item.id, file, folder, name }, { keep: "both" }, { onProgress: showProgress });
   // The file is stored, also if this fails.
   await getJson(`/file/entry?${new URLSearchParams({ folder, name, upload: item.id })}`).then(showWarningOf, () => {});
 }

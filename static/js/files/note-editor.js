@@ -4,6 +4,7 @@
 // does not hide that somebody else has saved meanwhile.
 
 import "../viewer/markdown-view.js";
+import { Drafts } from "../core/drafts.js";
 import { shortcutKey, tr } from "../core/i18n.js";
 import { postJson, userName } from "../core/http.js";
 
@@ -14,42 +15,23 @@ const file = { ...root.dataset };
 let savedText = area.defaultValue;
 let unconfirmed = null; // the fields of a save without an answer, which may have changed the ETag
 let saving = Promise.resolve();
-let isKept = true;
 
-const draftKey = () => `note:${userName}:${file.folder}/${file.name}`;
+const drafts = new Drafts(`note:${userName}:`, { isPerTab: true });
+const draftName = () => `${file.folder}/${file.name}`;
 const hasChanges = () => area.value !== savedText;
 const edit = (text = area.value) => ({ folder: file.folder, name: file.name, etag: file.etag, text: text.toWellFormed?.() ?? text });
 
 // The draft
 
-function storeDraft(draft) {
-  try {
-    sessionStorage.removeItem(draftKey());
-    if (draft) {
-      sessionStorage.setItem(draftKey(), JSON.stringify(draft));
-    }
-    isKept = true;
-  } catch {
-    isKept = false; // The storage is full or switched off.
-  }
-}
-
 function keepDraft() {
-  storeDraft(hasChanges() ? { text: area.value, etag: file.etag, unconfirmed } : null);
+  drafts.remove(draftName());
+  const isKept = hasChanges() && drafts.save(draftName(), { text: area.value, etag: file.etag, unconfirmed });
   const unsaved = isKept ? tr("Unsaved changes") : tr("Unsaved changes, which a reload would lose");
   find("state").textContent = hasChanges() ? unsaved : tr("Saved");
 }
 
-function readDraft() {
-  try {
-    return JSON.parse(sessionStorage.getItem(draftKey()));
-  } catch {
-    return null;
-  }
-}
-
 function restoreDraft() {
-  const draft = readDraft();
+  const draft = drafts.read(draftName());
   // Text that was typed before this script was loaded is newer.
   if (draft && !hasChanges() && draft.text !== savedText) {
     area.value = draft.text;
@@ -60,7 +42,7 @@ function restoreDraft() {
   if (hasChanges()) {
     keepDraft();
   } else {
-    storeDraft(null);
+    drafts.remove(draftName());
   }
 }
 
@@ -118,7 +100,7 @@ async function send({ text, asUtf8 }) {
 
 /** Edit the file that has the text now. After a conflict, that is a copy. */
 function continueWith({ outcome, name, etag, edit: url, original }) {
-  storeDraft(null);
+  drafts.remove(draftName());
   Object.assign(file, { name, etag });
   find("restored").hidden = true;
   find("name").textContent = name;

@@ -4,15 +4,15 @@
 import { numberText, tr, trc, trn } from "../core/i18n.js";
 import { getJson } from "../core/http.js";
 import { sizeText } from "../core/sizes.js";
+import { persisting } from "../core/upload.js";
 import { choose } from "./dialogs.js";
 import { showWarningOf } from "./name-warning.js";
-import { createTransfer } from "./transfers.js";
+import { discardFile, isResumable, storeFile } from "./storing.js";
 import { keysOf, noteChange, replacementsOf, whenAnswered } from "./unanswered.js";
 
 const MAX_CONCURRENT = 2;
-// Pauses before an upload is repeated, in seconds. The last one is used again, for about an hour.
-const RETRIES_S = [0.5, 1, 3, 10, 30];
-const MAX_RETRIES = 120;
+// Pauses before an upload is repeated: about an hour in all.
+const PAUSES_S = [0.5, 1, 3, 10, ...Array(116).fill(30)];
 // Maximum number of rows in the panel.
 const MAX_ROWS = 100;
 
@@ -32,21 +32,10 @@ class Upload {
     this.sent = 0;
     this.mostSent = 0; // in all attempts
     this.text = "";
-    this.transfer = null;
-    this.tries = 0; // since it made progress
-    this.timer = 0;
+    this.stopping = new AbortController();
+    this.begunWith = null; // the options of a resumable upload
     this.row = null;
     this.answer = null; // what to do with the existing file of this name: { choice, version }
-  }
-}
-
-/** Return whether a file has not been changed or deleted since it was chosen. Browsers refuse to read it then. */
-async function canRead(file) {
-  try {
-    await file.slice(0, 1).arrayBuffer();
-    return true;
-  } catch {
-    return false;
   }
 }
 
@@ -63,6 +52,7 @@ export class Uploads extends EventTarget {
     this.asking = Promise.resolve(); // the previous dialog
     this.closeButton = root.querySelector("[data-uploads-close]");
     this.closeButton.addEventListener("click", () => this.close());
+    document.getElementById("notices").prepend(this.panel);
     addEventListener("beforeunload", (event) => {
       if (this.running) {
         event.preventDefault();
@@ -126,49 +116,50 @@ export class Uploads extends EventTarget {
   }
 
   async run(upload) {
-    const attempt = Promise.withResolvers();
+    upload.stopping = new AbortController();
+    const { signal } = upload.stopping;
     try {
-      if (!upload.transfer?.isResumable) {
-        const options = await this.resolveConflict(upload, attempt.promise);
-        if (upload.state === "cancelled") {
-          return;
-        }
-        upload.transfer = options && createTransfer(upload, options, (sent) => this.showProgress(upload, sent));
-        this.drawRow(upload);
-      }
-      await upload.transfer?.send();
+      await persisting((renew) => this.attempt(upload, signal, renew), { signal, pausesS: PAUSES_S, onWait: () => this.showWaiting(upload) });
       upload.state = "done";
       upload.text = trc("an upload", "Done");
       this.dispatchEvent(new Event("stored"));
     } catch (error) {
-      if (upload.state !== "sending") {
-        return;
-      }
-      if (!error.retryable || upload.tries === MAX_RETRIES) {
+      if (!signal.aborted) {
         this.fail(upload, error.message);
-      } else if (await canRead(upload.file)) {
-        this.repeatLater(upload);
-      } else {
-        this.fail(upload, tr("Changed or deleted on this device"));
+      }
+    }
+    this.draw();
+    this.next();
+  }
+
+  async attempt(upload, signal, renew) {
+    const ended = Promise.withResolvers();
+    try {
+      const options = upload.begunWith ?? await this.resolveConflict(upload, ended.promise);
+      signal.throwIfAborted();
+      if (options) {
+        upload.begunWith = isResumable(upload.file) ? options : null;
+        this.drawRow(upload);
+        await storeFile(upload, options, { signal, onProgress: (sent) => this.showProgress(upload, sent, renew) });
       }
     } finally {
-      attempt.resolve();
-      this.draw();
-      this.next();
+      ended.resolve();
     }
   }
 
-  repeatLater(upload) {
-    const pause = RETRIES_S[Math.min(upload.tries, RETRIES_S.length - 1)];
-    upload.tries += 1;
+  /** Throws if the file has been changed or deleted since it was chosen. Browsers refuse to read it then. */
+  async showWaiting(upload) {
     upload.text = tr("Retrying…");
-    upload.timer = setTimeout(() => upload.state === "sending" && this.run(upload), pause * 1000);
+    this.drawRow(upload);
+    await upload.file.slice(0, 1).arrayBuffer().catch(() => {
+      throw new Error(tr("Changed or deleted on this device"));
+    });
   }
 
-  showProgress(upload, sent) {
+  showProgress(upload, sent, renew) {
     if (sent > upload.mostSent) {
       upload.mostSent = sent;
-      upload.tries = 0;
+      renew();
     }
     upload.sent = sent;
     upload.text = tr("{sent} of {size}", { sent: sizeText(sent), size: sizeText(upload.file.size) });
@@ -179,8 +170,7 @@ export class Uploads extends EventTarget {
   pause(upload) {
     upload.state = "paused";
     upload.text = tr("Paused");
-    clearTimeout(upload.timer);
-    upload.transfer.stop();
+    upload.stopping.abort();
     this.draw();
     this.next();
   }
@@ -189,7 +179,6 @@ export class Uploads extends EventTarget {
   resume(upload) {
     upload.state = "waiting";
     upload.text = "";
-    upload.tries = 0;
     this.draw();
     this.next();
   }
@@ -197,8 +186,10 @@ export class Uploads extends EventTarget {
   cancel(upload) {
     if (upload.state !== "done") {
       upload.state = "cancelled";
-      clearTimeout(upload.timer);
-      upload.transfer?.cancel();
+      upload.stopping.abort();
+      if (upload.begunWith) {
+        discardFile(upload, upload.begunWith);
+      }
     }
     this.queue = this.queue.filter((each) => each !== upload);
     upload.row?.remove();
@@ -316,7 +307,7 @@ export class Uploads extends EventTarget {
     bar.max = upload.file.size || 1;
     bar.value = upload.state === "done" ? bar.max : upload.sent;
     row.querySelector("[data-retry]").hidden = upload.state !== "failed";
-    row.querySelector("[data-pause]").hidden = upload.state !== "sending" || !upload.transfer?.isResumable;
+    row.querySelector("[data-pause]").hidden = upload.state !== "sending" || !upload.begunWith;
     row.querySelector("[data-resume]").hidden = upload.state !== "paused";
     row.querySelector("[data-cancel]").hidden = upload.state === "done";
   }
