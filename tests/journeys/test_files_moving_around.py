@@ -127,6 +127,7 @@ class MovingAroundJourney(FilesCase):
         (folder / "day 1" / "noon").mkdir(parents=True)
         (folder / "day 1" / "noon" / "lunch.txt").write_text("soup")
         with page.expect_file_chooser() as chooser:
+            page.get_by_role("button", name="Actions for this folder").click()
             page.get_by_role("button", name="Upload folder").click()
         chooser.value.set_files(folder)
         expect(row(page, "Trip").locator(".size")).to_have_text("4 B")

@@ -33,7 +33,7 @@ class ViewerJourney(FilesCase):
                 "1.jpg": photo("red"),
                 "2.jpg": photo("blue"),
                 "3.pdf": pdf_file(_TEXT),
-                "4.md": b"# Title\n\n- [ ] one",
+                "4.md": b"# Title\n\n- [ ] one",  # has its own page
                 "5.py": b"import os\n",
                 "6.zip": b"PK\0\0",
             },
@@ -53,12 +53,6 @@ class ViewerJourney(FilesCase):
         expect(page.get_by_text("Annual report")).to_be_attached()
         visitor.check_accessibility()
         page.get_by_role("link", name="Next file").click()
-        self.heading(page, "Title")
-        text = page.locator(".markdown").bounding_box()
-        assert text is not None
-        self.assertGreater(text["width"], 800)
-        visitor.check_accessibility()
-        page.keyboard.press("ArrowRight")
         expect(page.get_by_text("import os")).to_be_visible()
         visitor.check_accessibility()
         page.keyboard.press("ArrowRight")
@@ -68,6 +62,16 @@ class ViewerJourney(FilesCase):
         expect(page.get_by_role("dialog")).to_be_hidden()
         self.assertTrue(page.url.endswith("/files/"), page.url)
         expect(page.get_by_role("link", name="6.zip", exact=True)).to_be_visible()
+        page.get_by_role("link", name="4.md", exact=True).click()
+        expect(page.locator('[data-document][data-state="saved"]')).to_contain_text("Title")
+        page.get_by_role("link", name="Close").click()
+        expect(page.get_by_role("link", name="4.md", exact=True)).to_be_focused()
+        page.goto(page.url + "4.md?preview=1")
+        self.heading(page, "Title")
+        text = page.locator(".markdown").bounding_box()
+        assert text is not None
+        self.assertGreater(text["width"], 800)
+        visitor.check_accessibility()
 
     def test_a_reloaded_file_still_has_neighbours_and_a_swipe_shows_the_next(self) -> None:
         visitor = self.open_folder("pia", {"1.jpg": photo("red"), "2.jpg": photo("blue")})
@@ -127,14 +131,16 @@ class ViewerJourney(FilesCase):
             "silke", {"notes.txt": b"x", "Photographs of the summer/": b""}
         ).page
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        page.get_by_role("button", name="Actions for this folder").click()
         new, upload = (
-            page.locator(f"[data-tool={tool}] use").evaluate(_OUTLINE)
+            page.locator(f".menu [data-tool={tool}] use").evaluate(_OUTLINE)
             for tool in ("new-folder", "upload-folder")
         )
         self.assertNotEqual(new, upload)
+        page.keyboard.press("Escape")
         page.get_by_role("link", name="Photographs of the summer").click()
         self.heading(page, "Photographs of the summer")
-        self.same_line(page, "New folder", "Upload")
+        self.same_line(page, "Share this folder", "Actions for this folder")
         page.get_by_role("navigation", name="Folders").get_by_role("link", name="Files").click()
         page.get_by_label("Select notes.txt").check()
         self.same_line(page, "Share", "Clear")

@@ -19,6 +19,7 @@ from penncloud.services.files.documents.comments.notifications import (
     MENTIONS,
     current_comments,
 )
+from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Entry
 
@@ -71,7 +72,6 @@ class FileNotifications(Source):
         places = self._files.home(user).places
         found = []
         for place, entry in await places.mounted(await places.own.mounts_among(newest)):
-            url = "/files/" + quote(entry.name, safe="")
-            url += "" if entry.is_folder else "?preview=1"
+            url = "/files/" + quote(entry.name, safe="") + page_query(entry)
             found.append(replace(newest[place.shared], text=entry.name, url=url))
         return found

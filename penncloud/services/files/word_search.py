@@ -22,6 +22,7 @@ from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.index import State
 from penncloud.services.base.text_index.query import SearchQuery, snippet
 from penncloud.services.files.contents.texts import stored_text
+from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.search.word_index import document_id, is_complete
@@ -94,9 +95,7 @@ async def find_results(files: Files, user: str, query: SearchQuery, limit: int) 
 
 def _result(hit: Hit) -> Result:
     entry, names = hit.entry, hit.folder.names
-    url = quote("/".join(("/files", *names, entry.name))) + (
-        "" if entry.is_folder else "?preview=1"
-    )
+    url = quote("/".join(("/files", *names, entry.name))) + page_query(entry)
     place = " / ".join((translate(RESULTS.label), *names))
     return Result(RESULTS.name, entry.name, url, hit.snippet, place, entry.modified)
 

@@ -12,7 +12,7 @@
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
 - `_link_cookies.py`: the proof that a link's password was entered
-- `_shared_by_me.py`: the list of a user's shares and links
+- `_shared_by_me.py`, `_shared_with_me.py`: the lists of what a user shares, and of what others do
 - `_teams_api.py`: activity and team folders in the JSON API
 - `_zip.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent", "Starred", search results, and the file picker
@@ -51,6 +51,7 @@ from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._search import FilePicker, SearchPages, Stars
 from penncloud.web.files._shared_by_me import SharedByMe
+from penncloud.web.files._shared_with_me import SharedWithMe
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
 from penncloud.web.files._teams_api import api as teams_api
 from penncloud.web.files._trash import TrashActions
@@ -125,6 +126,7 @@ def _mount_pages(app: Application, context: WebContext) -> None:
     route("/file/activity", ActivityPage(context).show)
     shared = SharedByMe(context)
     route("/file/shared", shared.show)
+    route("/file/shared-with-me", SharedWithMe(context).show)
     trash = TrashActions(context)
     route("/file/trash", trash.page)
     zips = ZipDownloads(context)

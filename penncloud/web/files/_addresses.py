@@ -11,6 +11,7 @@ from urllib.parse import SplitResult, parse_qs, urlencode
 from penncloud.platform.i18n import Size, tr
 from penncloud.services.files.access_requests import AccessRequests
 from penncloud.services.files.home.addresses import Address, addresses_of, parse_address
+from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import LinkPreview
@@ -41,7 +42,8 @@ class Addresses(FilePages):
         folder, entry = found
         query = _query(request)
         if has_viewer and not entry.is_folder:
-            query = {"preview": ["1"]} | query
+            is_document = is_markdown(entry.name) and not query.keys() & {"preview", "version"}
+            query = {"open" if is_document else "preview": ["1"]} | query
         query["id"] = [each.key for each in await addresses_of(home.places, [entry])]
         url = url_of((*folder.names, entry.name))
         return see_other(request, f"{url}?{urlencode(query, doseq=True, safe='/')}")

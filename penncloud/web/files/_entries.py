@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import wraps
@@ -16,10 +17,11 @@ from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.files.home.addresses import PREFIX, address_of, addresses_of
+from penncloud.services.files.home.addresses import PREFIX, address_of, addresses_of, page_query
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.services.files.sharing import NotYours
+from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import (
     BadName,
     Changed,
@@ -136,6 +138,23 @@ def wants_hidden(request: WebRequest) -> bool:
     return (chosen if chosen in ("0", "1") else request.cookie("penncloud_hidden")) == "1"
 
 
+# Views of a folder
+
+
+def is_gallery(entries: Sequence[Entry]) -> bool:
+    """Return whether there are several photos, which with the videos are two thirds of the entries."""
+    kinds = Counter(viewer_kind(each.name) for each in entries if not each.is_folder)
+    photos = kinds["image"] + kinds["picture"]
+    return photos > 1 and 3 * (photos + kinds["video"]) >= 2 * len(entries)
+
+
+def shows_tiles(request: WebRequest, *, in_gallery: bool) -> bool:
+    """Return the chosen view. js/files/tiles.js stores one choice for galleries, and one for the rest."""
+    cookie = request.cookie("penncloud_gallery" if in_gallery else "penncloud_tiles")
+    chosen = request.query.text("tiles", "") or cookie
+    return chosen == "1" if chosen else in_gallery
+
+
 # Entries
 
 
@@ -156,7 +175,7 @@ def describe(
     quoted, is_folder = quote(entry.name, safe=""), entry.is_folder
     folder_url, details_url = _addresses_in(entry.folder, names)
     url = url or folder_url + quoted
-    page = url if is_folder else f"{url}?preview=1"
+    page = url + page_query(entry)
     key = stored_by and address_of(stored_by, entry.id).key
     return {
         "name": entry.name,
@@ -176,7 +195,9 @@ def describe(
         "hides_download": not entry.can_download,
         "details": details_url + quoted.replace("%20", "+"),
         "view": f"{url}?view=1" if not is_folder and inline_type(entry.name) else "",
-        "preview": "" if is_folder else page,
+        "preview": "" if is_folder else f"{url}?preview=1",
+        "is_document": not is_folder and is_markdown(entry.name),
+        "denied": ("move", "delete") if entry.is_own_team else ("move",) if entry.owner else (),
         "thumbnail": f"{url}?thumbnail={entry.blob.id}" if has_thumbnail(entry) else "",
         "picture": f"{url}?picture={entry.blob.id}",
         "size": entry.size,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
+    FilesError,
     Folder,
     NoSuchEntry,
     TooDeep,
@@ -44,13 +46,16 @@ from penncloud.web.files._entries import (
     FilePages,
     breadcrumbs,
     describe,
+    is_gallery,
     names_of,
     requested_warning,
     shows_hidden,
+    shows_tiles,
     url_of,
     wants_hidden,
 )
 from penncloud.web.files._previews import requested_preview
+from penncloud.web.files.documents import user_editor
 
 # Entries of a page. Scripts load more while the user scrolls.
 PAGE_ENTRIES: Final = 200
@@ -90,6 +95,7 @@ class _Page:
     denied: tuple[Use, ...]
     rows: Markup
     cursor: str
+    is_gallery: bool
 
 
 class FolderPages(FilePages):
@@ -125,6 +131,9 @@ class FolderPages(FilePages):
         folder = tuple(names_of(path)[:-1])
         [address] = await addresses_of(home.places, [found])
         file = describe(found, folder, stored_by=address.owner)
+        if file["is_document"] and request.query.text("open", ""):
+            with suppress(FilesError):  # The viewer also takes what is too long, or no text.
+                return await user_editor(self._context, request, address, None)
         preview = await requested_preview(
             self._context, request, home, found, file, folder_url=url_of(folder)
         )
@@ -146,8 +155,10 @@ class FolderPages(FilePages):
         place = await home.places.place(found.id)
         owner, start = place.tree.user, request.query.text("from", "")
         items, cursor = await self._list(request, home, found, owner, start)
-        crumbs = _crumbs(found, owner)
-        return _Page(found, crumbs, place.can_edit, place.denied, await self._render(items), cursor)
+        crumbs, rows = _crumbs(found, owner), await self._render(items)
+        return _Page(
+            found, crumbs, place.can_edit, place.denied, rows, cursor, _is_gallery(found, items)
+        )
 
     async def _render(self, items: list[_Item]) -> Markup:
         macros: Any = self._context.templates.get_template("files/parts.html").module
@@ -177,7 +188,8 @@ class FolderPages(FilePages):
             rows=page.rows,
             warning=warning,
             cursor=page.cursor,
-            shows_tiles=request.cookie("penncloud_tiles") == "1",
+            is_gallery=page.is_gallery,
+            shows_tiles=shows_tiles(request, in_gallery=page.is_gallery),
             first_page=not request.query.text("from", ""),
             order=order,
             is_descending=is_descending,
@@ -256,12 +268,17 @@ class FolderPages(FilePages):
                 "crumbs": _crumbs(folder, owner),
                 "entries": [each.described() async for each in paced(request.environment, items)],
                 "cursor": cursor,
+                "is_gallery": _is_gallery(folder, items),
             },
         )
 
 
 async def _read_shared_ids(tree: Tree[Read]) -> frozenset[str]:
     return await Shares(tree).shared_ids()
+
+
+def _is_gallery(folder: Folder, items: list[_Item]) -> bool:
+    return folder.id != ROOT and is_gallery([each.entry for each in items])
 
 
 def _crumbs(folder: Folder, owner: str) -> list[dict[str, str]]:

@@ -2,6 +2,7 @@
 
 The viewer has the address of the file with `?preview=1`. It is a page; scripts show it over the list of files
 (`js/viewer/viewer.js`). With `&version=NUMBER`, it shows an earlier content of the file.
+`?open=1` is the page of a document, and the viewer for a file that the editor cannot open.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ async def requested_preview(
     if entry.hides_view:
         raise Denied("download")
     query = request.query
-    if query.text("preview", ""):
+    if query.text("preview", "") or query.text("open", ""):
         if isinstance(home, Home):
             if shared := share_of(entry):
                 request.rights.hold(partial(home.places.confirm_share, shared))

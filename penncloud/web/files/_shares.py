@@ -42,7 +42,15 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import FilePages, describe, icon, names_of, url_of
+from penncloud.web.files._entries import (
+    FilePages,
+    describe,
+    icon,
+    is_gallery,
+    names_of,
+    shows_tiles,
+    url_of,
+)
 from penncloud.web.files._link_cookies import is_unlocked, set_unlocked
 from penncloud.web.files._previews import requested_preview
 from penncloud.web.files._uploads import FormUpload
@@ -289,6 +297,9 @@ class LinkPages(FilePages):
         edit = request.query.text("edit", "")
         if edit == "1":
             return await guest_editor(self._context, request, opened, entry, close_url)
+        if file["is_document"] and request.query.text("open", ""):
+            with suppress(WebError, FilesError):  # The viewer also takes what is no text.
+                return await guest_editor(self._context, request, opened, entry, close_url)
         preview = await requested_preview(
             self._context,
             request,
@@ -311,6 +322,7 @@ class LinkPages(FilePages):
         cursor = request.query.text("from", "") or None
         listing = await list_for_visitor(opened, entry, cursor, _PAGE_ENTRIES)
         entries = paced(self._context.environment, listing.entries)
+        in_gallery = is_gallery(listing.entries)
         values = await self._page_values(
             opened,
             "folder",
@@ -321,6 +333,8 @@ class LinkPages(FilePages):
                 for depth, name in enumerate(folder.names)
             ],
             cursor=listing.cursor,
+            is_gallery=in_gallery,
+            shows_tiles=shows_tiles(request, in_gallery=in_gallery),
         )
         return await self._context.long_page(request, "files/link.html", **values)
 
@@ -347,7 +361,8 @@ def _describe(opened: OpenLink[Read], entry: Entry, names: Sequence[str]) -> dic
     described = describe(entry, tuple(names), url)
     if opened.link.can_edit and _is_text(entry):
         return described | {"edit": f"{url}?edit=1"}
-    return described
+    # Visitors who only read need no connection to the editor, and stay unseen.
+    return described | {"page": described["preview"] or url, "is_document": False}
 
 
 def _is_text(entry: Entry) -> bool:

@@ -1,21 +1,14 @@
 // Details of a file or folder in a dialog. The server renders them as a page.
 
-import { request } from "../core/http.js";
 import { tr } from "../core/i18n.js";
-import { afterActions, showNotice } from "../core/notice.js";
-import { localizeTimes } from "../core/times.js";
+import { loadPage } from "../core/navigation.js";
+import { adoptNotice, afterActions, hideNotice, showNotice } from "../core/notice.js";
 import { keysOf, noteChange } from "./unanswered.js";
 
 const dialog = document.querySelector('dialog[data-dialog="details"]');
 const place = dialog.querySelector("[data-details]");
 
-async function load(url, options = {}) {
-  const response = await request(url, { ...options, headers: { accept: "text/html" } });
-  const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  const details = page.getElementById("details");
-  localizeTimes(details);
-  return details;
-}
+const load = async (url, options) => (await loadPage(url, options)).getElementById("details");
 
 /** Show the page `url` in the dialog. */
 export async function showDetails(url) {
@@ -23,29 +16,27 @@ export async function showDetails(url) {
   dialog.showModal();
 }
 
-place.addEventListener("submit", async (event) => {
-  event.preventDefault();
+dialog.addEventListener("close", () => dialog.querySelector("[data-notice]:not(:empty)") && hideNotice());
+
+dialog.addEventListener("submit", async (event) => {
   const { target: form, submitter } = event;
+  if (form.method === "dialog") {
+    return;
+  }
+  event.preventDefault();
   const body = new URLSearchParams(new FormData(form));
   const keys = keysOf(body.get("folder"), [{ name: body.get("name") }]);
   submitter.disabled = true;
   try {
     const details = await noteChange(keys, afterActions(() => load(form.action, { method: form.method.toUpperCase(), body })));
     // The dialog can show another entry by now.
-    if (place.querySelector('[name="name"]')?.value === body.get("name")) {
+    if (dialog.open && place.querySelector('[name="name"]')?.value === body.get("name")) {
       place.replaceChildren(details);
+      adoptNotice(details.querySelector(".done"));
     }
   } catch (error) {
     submitter.disabled = false;
-    if (!dialog.open) {
-      showNotice(tr("That did not work. {reason}", { reason: error.message }));
-      return;
-    }
-    const problem = document.createElement("p");
-    problem.className = "problem";
-    problem.setAttribute("role", "alert");
-    problem.textContent = error.message;
-    place.prepend(problem);
+    showNotice(tr("That did not work. {reason}", { reason: error.message }));
   }
 });
 

@@ -26,8 +26,8 @@ export function acceptMoves(listing, onMove) {
   };
   listing.table.addEventListener("dragstart", (event) => {
     const row = event.target.closest?.("tbody tr");
-    // The menu offers to move only if the user may.
-    if (!row || getComputedStyle(listing.root.querySelector('[data-entry-menu] [data-do="move"]')).display === "none") {
+    // The toolbar of the selection offers to move only if the user may.
+    if (!row || row.matches('[data-denied~="move"]') || getComputedStyle(listing.root.querySelector('[value="move"]')).display === "none") {
       return;
     }
     const isSelected = listing.selectedRows.includes(row);

@@ -4,6 +4,7 @@ import { tr, trc, trn } from "../core/i18n.js";
 import { subscribe } from "../core/events.js";
 import { getJson, postJson } from "../core/http.js";
 import { isPlainClick } from "../core/leaving.js";
+import { openerOf } from "../core/menu.js";
 import { Changes } from "./changes.js";
 import { copyLink } from "./copy-link.js";
 import { showDetails } from "./details.js";
@@ -135,7 +136,8 @@ acceptMoves(listing, (dragged, source, target) => attempt(async () => {
 }));
 
 function showSelection() {
-  const count = listing.selectedRows.length;
+  const rows = listing.selectedRows;
+  const count = rows.length;
   const { isEverythingSelected, hasMoreToSelect } = listing;
   bar.classList.toggle("idle", !count && !progress);
   let text = count ? trn("{count} selected", "{count} selected", count) : "";
@@ -148,6 +150,9 @@ function showSelection() {
   bar.querySelector("[data-select-everything]").hidden = !hasMoreToSelect;
   for (const button of bar.querySelectorAll('[value="rename"], [value="share"]')) {
     button.disabled = count !== 1;
+  }
+  for (const button of bar.querySelectorAll('[value="move"], [value="delete"]')) {
+    button.disabled = rows.every((row) => row.dataset.denied.includes(button.value));
   }
 }
 
@@ -189,52 +194,33 @@ async function download(row) {
   Object.assign(document.createElement("a"), { href: present.querySelector('[data-do="download"]').href, download: "" }).click();
 }
 
-function openMenu(button) {
-  menuRow = button.closest("tr");
-  menu.querySelector("a").href = menuRow.querySelector('[data-do="download"]').href;
-  menu.querySelector("a").hidden = menuRow.querySelector('[data-do="download"]').hidden;
-  menu.querySelector('[data-do="star"] span').textContent = entryOf(menuRow).isStarred ? tr("Remove star") : trc("verb", "Star");
-  menu.showPopover();
-  const { bottom, top, left, right } = button.getBoundingClientRect();
-  const isBelow = bottom + menu.offsetHeight < innerHeight;
-  menu.style.top = `${isBelow ? bottom : Math.max(0, top - menu.offsetHeight)}px`;
-  const start = document.dir === "rtl" ? Math.min(left, innerWidth - menu.offsetWidth) : right - menu.offsetWidth;
-  menu.style.left = `${Math.max(0, start)}px`;
-  menu.style.right = "auto";
-  menu.querySelector("[data-do]:not([hidden])").focus();
-}
-
-menu.addEventListener("click", (event) => {
-  const chosen = event.target.closest("[data-do]");
-  if (chosen) {
-    menu.hidePopover();
-    if (chosen.matches("button")) {
-      act(chosen.dataset.do, menuRow);
-    } else if (isPlainClick(event)) {
-      event.preventDefault();
-      download(menuRow);
-    }
+menu.addEventListener("beforetoggle", ({ newState }) => {
+  if (newState === "open") {
+    menuRow = openerOf(menu).closest("tr");
+    const { href, hidden } = menuRow.querySelector('[data-do="download"]');
+    Object.assign(menu.querySelector("a"), { href, hidden });
+    menu.querySelector('[data-do="star"] span').textContent = entryOf(menuRow).isStarred ? tr("Remove star") : trc("verb", "Star");
+    menu.querySelector("bdi").textContent = menuRow.dataset.name;
+    menu.dataset.denied = menuRow.dataset.denied;
   }
 });
-menu.addEventListener("keydown", (event) => {
-  const side = { ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" }[event.key];
-  if (side) {
+
+root.addEventListener("click", (event) => {
+  const chosen = event.target.closest("[data-do]:not([popovertarget])");
+  const row = event.target.closest("tr") ?? menuRow;
+  if (chosen?.matches("button")) {
+    act(chosen.dataset.do, row);
+  } else if (chosen?.dataset.do === "download" && isPlainClick(event)) {
     event.preventDefault();
-    document.activeElement[side]?.focus();
+    download(row);
   }
 });
 
 listing.table.addEventListener("click", (event) => {
-  const button = event.target.closest("button.act");
   const heading = event.target.closest("th[data-sort]");
-  const downloaded = event.target.closest('[data-do="download"]')?.closest("tr");
-  if (downloaded && isPlainClick(event)) {
-    event.preventDefault();
-    download(downloaded);
-  } else if (button?.dataset.do === "more") {
-    openMenu(button);
-  } else if (button) {
-    act(button.dataset.do, button.closest("tr"));
+  const documentLink = event.target.closest('[data-kind="file"] .name a:not([data-preview])');
+  if (documentLink) {
+    documentLink.target = uploads.running ? "_blank" : "";
   } else if (heading) {
     event.preventDefault();
     attempt(() => listing.sort(heading));
@@ -249,7 +235,7 @@ async function create(url, folder, name) {
   return postJson(url, { folder, name });
 }
 
-root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => attempt(async () => {
+async function createFolder() {
   const folder = listing.folder;
   const entry = await askName({
     title: tr("New folder"), label: tr("Name"), action: tr("Create"),
@@ -259,9 +245,9 @@ root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => a
     await listing.refresh();
     listing.focus(listing.find(entry.name));
   }
-}));
+}
 
-root.querySelector('[data-tool="new-note"]').addEventListener("click", () => attempt(async () => {
+async function createDocument() {
   const folder = listing.folder;
   const created = await askName({
     title: tr("New document"), label: tr("Name"), value: `${tr("Document")}.md`, action: tr("Create"),
@@ -273,14 +259,28 @@ root.querySelector('[data-tool="new-note"]').addEventListener("click", () => att
   if (created) {
     location.assign(created.edit);
   }
-}));
+}
 
-const linkButton = root.querySelector('[data-tool="link"]');
-linkButton.addEventListener("click", () => copyLink(linkOf(folders.current.page)));
+const activityUrl = () => `/file/activity?${new URLSearchParams({ folder: listing.folder })}`;
 
-for (const [tool, field] of [["upload", "[data-file-input]"], ["upload-folder", "[data-folder-input]"]]) {
-  const input = root.querySelector(field);
-  root.querySelector(`[data-tool="${tool}"]`).addEventListener("click", () => input.click());
+const tools = {
+  "new-folder": createFolder,
+  "new-note": createDocument,
+  upload: () => root.querySelector("[data-file-input]").click(),
+  "upload-folder": () => root.querySelector("[data-folder-input]").click(),
+  share: () => share(folders.parent.id, folders.current.name),
+  link: () => copyLink(linkOf(folders.current.page)),
+  activity: () => showDetails(activityUrl()),
+};
+
+for (const button of root.querySelectorAll("[data-tool]")) {
+  button.addEventListener("click", (event) => {
+    event.preventDefault();
+    attempt(tools[button.dataset.tool]);
+  });
+}
+
+for (const input of root.querySelectorAll("[data-file-input], [data-folder-input]")) {
   input.addEventListener("change", () => {
     attempt(() => upload(chosenFiles(input), listing.folder));
     input.value = "";
@@ -320,17 +320,11 @@ async function ensureFolder(parent, name) {
 
 // Navigation
 
-const activity = document.querySelector("[data-activity]");
-activity.addEventListener("click", (event) => {
-  event.preventDefault();
-  attempt(() => showDetails(activity.href));
-});
-
 folders.addEventListener("chosen", () => {
   showProblem("");
   hideWarning();
   menu.togglePopover(false);
   followShare();
-  activity.search = new URLSearchParams({ folder: listing.folder });
-  linkButton.hidden = listing.folder === "root";
+  root.querySelector('a[data-tool="activity"]').href = activityUrl();
+  root.querySelectorAll("[data-below-root]").forEach((button) => (button.hidden = !folders.parent));
 });

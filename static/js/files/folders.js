@@ -44,6 +44,10 @@ export class Folders extends EventTarget {
     return this.#crumbs.at(-1);
   }
 
+  get parent() {
+    return this.#crumbs.at(-2);
+  }
+
   /**
    * Leave a folder that no longer exists, for the one that has its name now, or else the one above. Return whether it was the latter.
    * A folder that comes back from another owner is such a new one.
@@ -63,7 +67,7 @@ export class Folders extends EventTarget {
   #click(event) {
     const link = event.target.closest?.("a");
     const row = link?.matches(".name a") && link.closest('[data-listing] tr[data-kind="folder"]');
-    const depth = link?.matches('.places [href="/files/"]') ? 0 : [...this.#path.children].indexOf(link?.parentElement);
+    const depth = link?.matches('.sidebar [href="/files/"]') ? 0 : [...this.#path.children].indexOf(link?.parentElement);
     if (!isPlainClick(event) || !(row || depth >= 0)) {
       return;
     }
@@ -115,10 +119,11 @@ export class Folders extends EventTarget {
 
   /** Return to the file whose page has led here. */
   #focusViewed() {
-    const viewed = document.referrer.split("?")[0];
+    const viewed = new URL(document.referrer, location.href);
+    const isViewed = (link) => link.pathname === viewed.pathname || link.search.endsWith(`id=${viewed.searchParams.get("id")}`);
     const isFresh = performance.getEntriesByType("navigation")[0]?.type === "navigate";
     if (isFresh && document.activeElement === document.body) {
-      [...this.#listing.table.querySelectorAll("a[data-preview]")].find((link) => link.href.split("?")[0] === viewed)?.focus();
+      [...this.#listing.table.querySelectorAll('[data-kind="file"] .name a')].find(isViewed)?.focus();
     }
   }
 

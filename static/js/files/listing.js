@@ -3,6 +3,7 @@
 import { shortcutKey, tr } from "../core/i18n.js";
 import { getJson } from "../core/http.js";
 import { showTime } from "../core/times.js";
+import { showView } from "./tiles.js";
 import { whenAnswered } from "./unanswered.js";
 
 const PAGE = 200;
@@ -118,7 +119,7 @@ export class Listing extends EventTarget {
         body.style.containIntrinsicBlockSize = `auto ${height}px`;
       }
       const rights = { is_read_only: "readOnly" in this.root.dataset, denied: this.root.dataset.denied.split(" ") };
-      this.kept.set(this.folder, { bodies, rights, cursor: this.cursor });
+      this.kept.set(this.folder, { bodies, rights, cursor: this.cursor, isGallery: Boolean(this.table.closest(".gallery")) });
     }
     const kept = this.kept.get(folder);
     this.kept.delete(folder);
@@ -128,6 +129,7 @@ export class Listing extends EventTarget {
     this.table.replaceChildren(this.table.tHead, ...(kept?.bodies ?? []));
     if (kept) {
       this.showRights(kept.rights);
+      showView(kept.isGallery);
     }
     this.changed();
   }
@@ -149,6 +151,10 @@ export class Listing extends EventTarget {
         entries.push(...page.entries);
       } while (page.cursor && entries.length < wanted && isCurrent());
       if (isCurrent() && !(this.isLoaded && (this.unconfirmed || edits !== this.edits))) {
+        // The view does not change under a user who works in it.
+        if (!this.count) {
+          showView(page.is_gallery);
+        }
         Object.assign(this, { cursor: page.cursor, isLoaded: true });
         this.showRights(page);
         this.update(entries);
@@ -316,13 +322,13 @@ export class Listing extends EventTarget {
 
   row(entry) {
     const row = this.template.firstElementChild.cloneNode(true);
-    Object.assign(row.dataset, { name: entry.name, version: entry.version, kind: entry.kind, id: entry.id });
+    Object.assign(row.dataset, { name: entry.name, version: entry.version, kind: entry.kind, id: entry.id, denied: entry.denied?.join(" ") ?? "" });
     const box = checkboxOf(row);
     box.value = `${entry.version}:${entry.name}`;
     box.setAttribute("aria-label", tr("Select {name}", { name: entry.name }));
     const link = row.querySelector(".name a");
     link.href = entry.page;
-    if (entry.preview) {
+    if (entry.preview && !entry.is_document) {
       link.dataset.preview = entry.icon;
     }
     link.querySelector(".kind").className = `kind ${entry.icon}`;
@@ -404,12 +410,10 @@ export class Listing extends EventTarget {
     }
     if (event.key === "Escape") {
       this.clearSelection();
-    } else if (row && event.key === "ArrowDown") {
+    } else if (row && !event.altKey && event.key.startsWith("Arrow")) {
       event.preventDefault();
-      this.focus(neighbour(row, "next"));
-    } else if (row && event.key === "ArrowUp") {
-      event.preventDefault();
-      this.focus(neighbour(row, "previous"));
+      const rows = this.rows;
+      this.focus(rows[rows.indexOf(row) + stepOf(row, event.key)]);
     } else if (row && event.key === " " && event.target.tagName === "A") {
       event.preventDefault();
       checkboxOf(row).checked = !checkboxOf(row).checked;
@@ -442,12 +446,11 @@ export class Listing extends EventTarget {
   }
 }
 
-/** Return the previous or next row, even if it is in another <tbody>. */
-function neighbour(row, side) {
-  const beyond = row.parentElement[`${side}ElementSibling`];
-  const edge = side === "next" ? "firstElementChild" : "lastElementChild";
-  const found = row[`${side}ElementSibling`] ?? beyond?.[edge] ?? null;
-  return found?.closest("tbody") ? found : null;
+/** Return by how many rows an arrow key moves from this one. */
+function stepOf(row, key) {
+  const columns = row.closest(".tiles") ? getComputedStyle(row.parentElement).gridTemplateColumns.split(" ").length : 1;
+  const right = columns === 1 ? 0 : document.dir === "rtl" ? -1 : 1;
+  return { ArrowDown: columns, ArrowUp: -columns, ArrowRight: right, ArrowLeft: -right }[key];
 }
 
 /** Return a <tbody> with a page of rows. */

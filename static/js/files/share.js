@@ -32,6 +32,8 @@ function keyOf(form) {
   return [...fields].map((field) => field.value).join();
 }
 
+const detailsOf = (form) => form.closest("details") ?? form.querySelector("details");
+
 function parse(html) {
   const template = document.createElement("template");
   template.innerHTML = html;
@@ -47,14 +49,15 @@ function update(content, parts, sent) {
   for (const form of content.querySelectorAll("form")) {
     const next = present.get(keyOf(form));
     if (next && (edited.has(form) || !sent.has(form))) {
-      next.closest("details")?.toggleAttribute("open", form.closest("details").open);
+      detailsOf(next)?.toggleAttribute("open", detailsOf(form).open);
       if (edited.has(form) || form.contains(focused)) {
         next.replaceWith(form);
       }
     }
   }
   content.replaceChildren(parts);
-  (content.contains(focused) ? focused : content.querySelector("input:not([type=hidden])"))?.focus();
+  const newLink = focused?.value === "create-link" ? content.querySelector(".link:not(.lasting) button:not([hidden])[data-copy]") : null;
+  (content.contains(focused) ? focused : newLink ?? content.querySelector("input:not([type=hidden])"))?.focus();
 }
 
 /** Let the next names replace those that a form has sent. Return a function that keeps them after all. */

@@ -1,6 +1,4 @@
-// Thumbnails of files, and the button that shows the files of a folder as tiles.
-
-const YEAR_S = 31_536_000;
+// Thumbnails of files.
 
 /** Without the thumbnail, the icon is visible. */
 function removeBroken({ target }) {
@@ -15,12 +13,3 @@ for (const target of document.querySelectorAll("img.thumbnail")) {
     removeBroken({ target });
   }
 }
-
-const button = document.querySelector("[data-tiles]");
-const listing = document.querySelector(".listing");
-button?.addEventListener("click", () => {
-  const isOn = listing.classList.toggle("tiles");
-  button.setAttribute("aria-pressed", String(isOn));
-  // The server reads this cookie, so that the page does not change after it is loaded.
-  document.cookie = `penncloud_tiles=${Number(isOn)}; path=/; max-age=${YEAR_S}; samesite=lax`;
-});

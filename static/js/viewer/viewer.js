@@ -87,7 +87,7 @@ async function show(url) {
 
 /** End the offer to undo something in the file that is being left. */
 function forgetNotice() {
-  if (container.querySelector("[data-notice]:not(:empty)")) {
+  if ((dialog ?? document).querySelector("[data-notice]:not(:empty)")) {
     hideNotice();
   }
 }
@@ -292,7 +292,7 @@ function pdfField(key, { ctrlKey, metaKey, altKey, target }) {
 
 function undoOrZoom(event) {
   // The last button closes the notice.
-  const undo = container.querySelector("[data-notice] button:not(:last-child)");
+  const undo = (dialog ?? document).querySelector("[data-notice] button:not(:last-child)");
   if (undo) {
     undo.click();
   } else {
@@ -391,7 +391,7 @@ if (dialog) {
     event.preventDefault();
     close();
   });
-  // First in the page, so that notices and "Share" use the elements within it while it is open.
+  // First in the page, so that "Share" uses the elements within it while it is open.
   document.body.prepend(dialog);
 } else {
   showContent();

@@ -178,7 +178,7 @@ def _add_links(world, thing):
 
 
 PAGES = [
-    sees("GET /files/$path/(|a.txt|a.txt?view=1|a.txt?preview=1)", READ),
+    sees("GET /files/$path/(|a.txt|a.txt?view=1|a.txt?preview=1|a.txt?open=1)", READ),
     does("GET /files/$path/p.png?(thumbnail|picture)=$blob", READ),
     sees("GET /file/(list|activity|zip)?folder=$folder", READ),
     does(f"GET /file/(entry|details)?{FILE}", READ),
@@ -336,6 +336,7 @@ ONE_FILE = [
     changes("PUT /dav/$path text", EDIT),
     changes("(COPY|MOVE) /dav/mine.txt", EDIT, to("/dav/$path")),
     changes('POST /api/v1/links {"path": "/$path"}', SHARE),
+    sees("GET /file/shared-with-me", MEMBERS, shows="single.txt"),
     is_notified("share", MEMBERS, "single.txt"),
 ]
 REQUESTS = [

@@ -157,3 +157,22 @@ test("an open shared folder shows the changes of its owner, and is left when the
   await tab.shows(NAMES, []);
   assert.equal(tab.loadCount, 1);
 });
+
+test("a folder of photos is a gallery until the user chooses the list, and can be shared while it is open", async (t) => {
+  const user = await signUp(t);
+  await user.call("MKCOL", "/dav/Trip");
+  await user.call("PUT", "/dav/Trip/a.jpg", "x");
+  await user.call("PUT", "/dav/Trip/b.jpg", "x");
+  const tab = await user.open("/files/");
+  const openTrip = async () => tab.click(await tab.find('.listing:not(.tiles) [data-name="Trip"] .name a'));
+  await openTrip();
+  await tab.find(".gallery.tiles", "a.jpg");
+  await tab.click("Files", "[data-crumbs]");
+  await openTrip();
+  await tab.click("Tiles");
+  await tab.click("Files", "[data-crumbs]");
+  await openTrip();
+  await tab.find(".gallery:not(.tiles)", "a.jpg");
+  await tab.click("Share this folder");
+  await tab.find("dialog[open]", "Share “Trip”");
+});

@@ -19,6 +19,7 @@ from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Places
 from penncloud.services.files.tree.cells import is_id
+from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry, share_of, stored_id
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
@@ -56,6 +57,13 @@ def parse_address(text: str) -> Address | None:
     """Return the address for its `key` or `url`, or None if the text is neither."""
     owner, _, entry_id = text.removeprefix(PREFIX).partition("/")
     return Address(owner, entry_id) if is_valid_name(owner) and is_id(entry_id) else None
+
+
+def page_query(entry: Entry) -> str:
+    """Return what follows the path in the address of the page on which a file or folder opens."""
+    if entry.is_folder:
+        return ""
+    return "?open=1" if is_markdown(entry.name) else "?preview=1"
 
 
 async def addresses_of(places: Places, entries: Sequence[Entry]) -> Sequence[Address]:

@@ -113,6 +113,7 @@ class Place(Generic[Checked]):
             self.seen_at(entry, ROOT, name),
             owner=self.tree.user,
             note=self.terms.note,
+            is_own_team=entry.is_team_folder and bool(self.access.inherent),
             hides_view="download" in self.denied and media_type(name) != media_type(entry.name),
         )
 

@@ -99,6 +99,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     note: str = ""  # of its share, if it has an `owner`
     hides_view: bool = False  # its download is denied, and the user's name for it has another type
     is_typed: bool = False  # The content was written by the file's document.
+    is_own_team: bool = False  # the team folder of a group to which the user who sees it belongs
 
     @property
     def is_folder(self) -> bool:
