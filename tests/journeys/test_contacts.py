@@ -37,6 +37,14 @@ class ContactsJourney(MailCase):
         expect(page.locator(".contact-list strong")).to_have_text(["Nils", "Oda"])
         self.check_page(visitor)
 
+        page.locator(".sidebar").get_by_role("link", name="Choir").click()
+        expect(page.locator(".sidebar [aria-current], h1")).to_have_text(["Choir"] * 2)
+        page.get_by_role("link", name="Oda").click(button="right")
+        page.get_by_role("button", name="Delete", exact=True).click()
+        expect(page.locator("h1, .contact-list strong")).to_have_text(["Choir", "Nils"])
+        page.get_by_role("button", name="Undo").click()
+        expect(page.locator(".contact-list strong, h1")).to_have_text(["Nils", "Oda", "Oda"])
+
         page.goto(origin + "/mail/compose")
         page.get_by_label("To", exact=True).fill("cho")
         page.get_by_role("option", name="2 contacts").click()

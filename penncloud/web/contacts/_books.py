@@ -13,6 +13,7 @@ from penncloud.services.contacts.exports import as_csv, as_vcards
 from penncloud.services.contacts.feature import file_stem
 from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, BadImport, import_contacts
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.contacts._lists import places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
@@ -28,7 +29,7 @@ class BookPages(Pages):
             request,
             "contacts/books.html",
             problem,
-            books=await self._cloud.address_books.of(request.login.name),
+            places=await places_of(await self._cloud.address_books.of(request.login.name)),
             default_key=DEFAULT,
             max_title_chars=MAX_TITLE_CHARS,
             max_bytes=MAX_IMPORT_BYTES,

@@ -21,7 +21,6 @@ from penncloud.services.contacts.contacts import Contact, StaleContact
 from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.feature import contact_path
 from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
-from penncloud.services.contacts.finding import all_groups
 from penncloud.services.contacts.index import group_id, photo_id
 from penncloud.services.contacts.regional import date_order, is_family_name_first, ordered_name
 from penncloud.services.formats.addresses import NamedAddress
@@ -38,6 +37,7 @@ from penncloud.web.contacts._form import (
     shown_label,
     typed_birthday,
 )
+from penncloud.web.contacts._lists import Places, list_arguments, places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
@@ -70,6 +70,7 @@ class CardPages(Pages):
         return self._context.page(
             request,
             "contacts/card.html",
+            places=None if request.query.text("beside_list", "") else await self._places(request),
             contact=contact,
             fields=fields,
             person=person,
@@ -138,7 +139,8 @@ class CardPages(Pages):
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
         contacts = self._cloud.contacts
         await contacts.delete(await contacts.get(request.login.name, key, name))
-        return see_other(request, f"/contacts?{urlencode({'deleted': name, 'from': key})}")
+        arguments = list_arguments(request) | {"deleted": name, "from": key}
+        return see_other(request, f"/contacts?{urlencode(arguments)}")
 
     async def undo(self, request: WebRequest, key: str, name: str) -> bytes:
         await self._cloud.contacts.undo(request.login.name, key, name)
@@ -150,6 +152,9 @@ class CardPages(Pages):
             request.login.name, form.text("name", ""), form.text("address")
         )
         return see_other(request, f"{contact_path(contact.book.key, contact.name)}?done=sender")
+
+    async def _places(self, request: WebRequest) -> Places:
+        return await places_of(await self._cloud.address_books.of(request.login.name))
 
     async def _to_edit(self, request: WebRequest, key: str, name: str) -> Contact | None:
         contact = await self._cloud.contacts.get(request.login.name, key, name) if name else None
@@ -170,8 +175,8 @@ class CardPages(Pages):
         etag: str,
         error: PennCloudError | None = None,
     ) -> bytes:
-        books = await self._cloud.address_books.own(request.login.name)
-        groups = {group_id(each): each for each in (*await all_groups(books), *typed.fields.groups)}
+        places = await self._places(request)
+        groups = {group_id(each): each for each in (*places.groups, *typed.fields.groups)}
         is_stale = isinstance(error, StaleContact)
         return self._context.page(
             request,
@@ -180,7 +185,8 @@ class CardPages(Pages):
             409 if is_stale else 400,
             fields=typed.fields,
             birthday=typed.birthday,
-            books=books,
+            places=places,
+            books=[each for each in places.books if each.can_write],
             key=typed.key,
             etag=etag,
             nonce=self._context.environment.entropy(16).hex(),

@@ -7,6 +7,8 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
+from attrs import frozen
+
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
@@ -26,8 +28,25 @@ from penncloud.web.core.request import WebRequest
 PAGE_CONTACTS: Final = 100
 _KEPT_BYTES: Final = 8 * 1024 * 1024
 
-# All address books, the names of all groups, and the contacts of the page.
-_Page = tuple[Sequence[AddressBook[Read]], Sequence[str], Listing]
+
+@frozen
+class Places:
+    """What the sidebar lists."""
+
+    books: Sequence[AddressBook[Read]]
+    groups: Sequence[str]
+
+
+async def places_of(books: Sequence[AddressBook[Read]]) -> Places:
+    return Places(books, await all_groups([each for each in books if each.can_write]))
+
+
+def list_arguments(request: WebRequest) -> dict[str, str]:
+    """Return the arguments that name a page of a list."""
+    return {x: text for x in ("book", "group", "q", "after") if (text := request.query.text(x, ""))}
+
+
+_Page = tuple[Places, Listing]
 
 
 class ListPages(Pages):
@@ -43,7 +62,7 @@ class ListPages(Pages):
         text = query.text("q", "").strip()
         group = "" if text else group
         asked = request.login.name, key, group, text, after
-        books, groups, listing = await self._pages.get(
+        places, listing = await self._pages.get(
             (*asked, alphabet_tag()), partial(self._read, *asked)
         )
         place = {name: x for name, x in {"book": key, "group": group, "q": text}.items() if x}
@@ -51,9 +70,9 @@ class ListPages(Pages):
         return await self._context.long_page(
             request,
             "contacts/list.html",
-            books=books,
-            book=next((each for each in books if each.key == key), None),
-            groups=groups,
+            places=places,
+            list_query=urlencode(list_arguments(request)),
+            book=next((each for each in places.books if each.key == key), None),
             group=group,
             text=text,
             listing=listing,
@@ -69,10 +88,9 @@ class ListPages(Pages):
         chosen = [each for each in books if each.key == key] if key else own
         if not chosen:
             raise NoSuchCollection(tr("this address book does not exist"))
-        groups, listing = await both(
-            all_groups(own), find_contacts(chosen, after, PAGE_CONTACTS, text=text, group=group)
+        return await both(
+            places_of(books), find_contacts(chosen, after, PAGE_CONTACTS, text=text, group=group)
         )
-        return books, groups, listing
 
     async def change_group(self, request: WebRequest) -> bytes:
         """Rename or delete a group in all address books."""

@@ -7,7 +7,6 @@ const LAST_LIST = "contacts-list";
 const CARD_PATH = /^\/contacts\/books\/[^/]+\/cards\/[^/]+$/;
 
 const main = document.getElementById("main");
-const scroller = document.scrollingElement;
 const list = (page = document) => page.querySelector("[data-list]");
 const card = (page = document) => page.querySelector("[data-card]");
 const rows = () => [...document.querySelectorAll(".contact-list a")];
@@ -26,18 +25,20 @@ function listAddress(href) {
 
 function savePosition() {
   if (isListVisible()) {
-    saveScroll(listed.address, scroller);
+    saveScroll(listed.address, list());
   }
 }
 
-/** Mark the row of the chosen card. The card has the primary button, and leads back to the list. */
+/** Mark the row of the chosen card. The card has the main heading, and leads back to the list. */
 function connect() {
   for (const row of rows()) {
     row.ariaCurrent = row.pathname === location.pathname ? "true" : null;
   }
-  list()?.querySelector(".toolbar a.button")?.classList.toggle("primary", !isCard(location));
   if (listed) {
     card()?.querySelector("[data-to-list]").setAttribute("href", listed.address);
+    card()?.querySelector("form")?.setAttribute("action", `${location.pathname}/delete${new URL(listed.address, location.href).search}`);
+    const heading = list().querySelector("h1, h2");
+    heading.replaceWith(Object.assign(document.createElement(card() ? "h2" : "h1"), { dir: "auto", textContent: heading.textContent }));
   }
 }
 
@@ -46,13 +47,13 @@ function showList(page, address) {
     const shown = list(page);
     list()?.remove();
     main.prepend(shown);
+    document.querySelector(".sidebar").replaceChildren(...page.querySelector(".sidebar").children);
   }
   listed = { address, title: page.title };
   sessionStorage.setItem(LAST_LIST, address);
   connect();
   if (isListVisible()) {
-    main.querySelector(".contact-places [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
-    restoreScroll(address, scroller);
+    restoreScroll(address, list());
   }
 }
 
@@ -60,10 +61,9 @@ function showCard(page) {
   savePosition();
   const shown = card(page);
   card()?.remove();
-  main.append(shown);
+  main.lastElementChild.before(shown);
   connect();
   if (!isListVisible()) {
-    scroller.scrollTop = 0;
     shown.focus({ preventScroll: true });
   }
 }
@@ -72,32 +72,33 @@ const isListed = (url) => !isCard(url) && listAddress(url) === listed?.address;
 
 const navigation = new Navigation({
   owns: (url) => url.pathname === "/contacts" || isCard(url),
+  load: (url, signal) => loadPage(isCard(url) ? `${url.pathname}?beside_list=1` : listAddress(url), { signal }),
   choose(url) {
     savePosition();
     const row = main.querySelector(".contact-list [aria-current]");
-    connect();
     if (isListed(url)) {
       card()?.remove();
       document.title = listed.title;
-      restoreScroll(listed.address, scroller);
+      restoreScroll(listed.address, list());
       row?.focus({ preventScroll: true });
     } else if (card()) {
       // Its buttons would act on a contact that is no longer the chosen one.
       card().inert = true;
     }
+    connect();
   },
   show(page, url) {
     document.title = page.title;
     if (isCard(url)) {
       showCard(page);
     } else {
-      const focused = document.activeElement.closest("[data-list] a")?.href;
+      const focused = document.activeElement.closest("[data-list] a, .sidebar a")?.href;
       savePosition();
       card()?.remove();
       document.querySelector('[role="search"]').elements.q.value = url.searchParams.get("q") ?? "";
       showList(page, listAddress(url));
       if (document.activeElement === document.body) {
-        ([...main.querySelectorAll("a")].find((link) => link.href === focused) ?? main).focus({ preventScroll: true });
+        ([...document.querySelectorAll("[data-list] a, .sidebar a")].find((link) => link.href === focused) ?? main).focus({ preventScroll: true });
       }
     }
     rememberPlace();
@@ -128,7 +129,6 @@ async function addList() {
   }
 }
 
-history.scrollRestoration = "manual";
 addEventListener("pagehide", savePosition);
 if (list()) {
   showList(document, listAddress(location.href));

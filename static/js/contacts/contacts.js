@@ -1,4 +1,14 @@
-// The pages of contacts: dialogs, and the form with its further rows.
+// The pages of contacts: dialogs, the menu of a row, and the form with its further rows.
+
+import { onContextMenu, openMenu } from "../core/menu.js";
+
+onContextMenu(".contact-list a", (row) => {
+  const menu = document.getElementById("contact-menu");
+  for (const item of menu.querySelectorAll("[data-path]")) {
+    item.setAttribute(item.matches("a") ? "href" : "formaction", row.pathname + item.dataset.path);
+  }
+  openMenu(menu, row);
+});
 
 function addRow(button) {
   const last = button.previousElementSibling;
