@@ -169,13 +169,16 @@ class FirefoxTests(SynchronousTestCase):
         self.log_out()
         self.sign_up("ada")
         self.open("account/push")
-        self.press("Turn on push messages", "Firefox on Linux")
+        self.wait(
+            lambda: self.firefox.run("return !document.querySelector('[role=switch]').disabled")
+        )
+        self.press("Push messages", "Firefox on Linux")
         self.press("Send a test", "has taken the test")
         self.open("healthz")
         self.wait(lambda: "Push messages reach this device." in self.firefox.run(_SHOWN))
 
         # A new password starts a new session, to which the subscription moves.
-        self.open("account")
+        self.open("account#password")
         self.fill(old=PASSWORD, new="another horse battery", again="another horse battery")
         before = set(self.service.keys)
         self.firefox.run("document.getElementById('password').submit()")

@@ -34,6 +34,7 @@ class ServersJourney(Journey):
         """The console works while a storage server with the administrator's own account is stopped."""
         page = admin.page
         page.get_by_role("link", name="Admin").first.click()
+        page.get_by_text("Show all servers").click()
         for server in ("lb-1", "http-1", "http-2", "smtp-1", "coordinator-1", "storage-3"):
             expect(page.locator(f'tr[data-server="{server}"]')).to_contain_text("Running")
         pid = page.locator('tr[data-server="storage-1"] [data-pid]').inner_text()
@@ -85,7 +86,7 @@ class ServersJourney(Journey):
         """The cluster works with two of three. Without a majority, the states are marked as stale, and the
         missing ones can be started from the same page."""
         page = admin.page
-        page.goto(self.cluster.frontend_url(1) + "/admin")
+        page.goto(self.cluster.frontend_url(1) + "/admin/servers")
         expect(page.locator("#freshness")).to_contain_text("running")
         for name in ("coordinator-1", "coordinator-2"):
             page.get_by_role("link", name=f"Stop {name}").click()
@@ -152,7 +153,7 @@ class AdminJourney(Journey):
         """A disabled frontend gets no new visitors and is shown as disabled, not as failed."""
         admin = self.administrator()
         page = admin.page
-        page.goto(self.cluster.frontend_url(1) + "/admin")
+        page.goto(self.cluster.frontend_url(1) + "/admin/servers")
         page.get_by_role("link", name="Disable http-2").click()
         self.addCleanup(self.cluster.penncloud, "lb", "enable", "http-2")
         page.get_by_role("button", name="Disable http-2").click()
@@ -171,7 +172,7 @@ class AdminJourney(Journey):
         """The browser continues on another frontend."""
         admin = self.administrator()
         page = admin.page
-        page.goto(self.cluster.frontend_url(2) + "/admin")
+        page.goto(self.cluster.frontend_url(2) + "/admin/servers")
         before = self.cluster.pid("http-2")
         page.get_by_role("link", name="Restart http-2").click()
         page.locator("#confirm").fill("http-2")

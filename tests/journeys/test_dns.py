@@ -56,6 +56,7 @@ class DnsJourney(Journey):
         page.get_by_label(f"Replace SPF:{DOMAIN}").check()
         self.submit("replace", "Replace")
         expect(page.get_by_text("The records are replaced.")).to_be_visible()
+        page.get_by_role("link", name="Provider", exact=True).click()
         page.get_by_text("Set addresses…").click()
         page.locator("[name=addresses]").fill("127.0.0.2")
         self.submit("addresses", "Save")

@@ -35,6 +35,7 @@ class JoiningTests(Journey):
         link = next(row["link"] for row in rows if row["name"] == "Jördis Köhler")
 
         page.goto(f"{origin}/admin/groups/choir")
+        page.get_by_role("main").get_by_role("link", name="Settings").click()
         page.get_by_label("Managers").fill("joerdis")
         page.get_by_label("Team folder").check()
         page.get_by_role("button", name="Save").click()

@@ -42,7 +42,7 @@ class NotificationJourney(MailCase):
         page, other = yara.page, yara.context.new_page()
         page.goto(self.origin(yara) + "/notifications/settings")
         page.locator("#notifications-switch").click()
-        expect(page.locator("#notifications-state")).to_be_visible()
+        expect(page.locator("#notifications-switch")).to_be_checked()
         self.check_page(yara)
         page.get_by_role("link", name="Back to notifications").click()
         other.goto(self.origin(yara) + "/files/")

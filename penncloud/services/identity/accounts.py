@@ -657,6 +657,10 @@ class Accounts:
         async for each in self._index.scan(USER_NAMES):
             yield each.key
 
+    async def count(self, limit: int, deadline_s: float) -> int:
+        """Return the number of names, up to `limit`, see `names`."""
+        return len((await self._index.with_deadline(deadline_s).take(USER_NAMES, limit)).keys())
+
     async def find_names(self, prefix: str, limit: int, following: str = "") -> list[str]:
         """Return the first names with this prefix that are greater than `following`, see `names`."""
         span = USER_NAMES.starting_with(prefix).after(following)

@@ -150,6 +150,10 @@ class Groups:
         """Return all groups in the order of their names."""
         return await self._row.values(GROUPS)
 
+    async def count(self, limit: int, deadline_s: float) -> int:
+        """Return the number of groups, up to `limit`."""
+        return len((await self._row.with_deadline(deadline_s).take(GROUPS, limit)).keys())
+
     async def following(self, name: str, limit: int) -> list[Group]:
         """Return the first groups whose names are greater than `name`."""
         return (await self._row.take(GROUPS.after(name), limit)).values()

@@ -23,6 +23,7 @@ from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other, send_download
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
+from penncloud.web.core.sections import Section, current_section
 from penncloud.web.core.security import local_path
 
 _PROBE_DEADLINE_S: Final = 2.0
@@ -37,6 +38,16 @@ _DONE: Final = {
     "logged-out": tr("Logged out."),
     "recovery": tr("Recovery address saved."),
 }
+_SECTIONS: Final = (
+    Section("account", tr("Account")),
+    Section(
+        "security",
+        tr("Security"),
+        ("password", "password-changed", "revoked", "recovery", "linked"),
+    ),
+    Section("apps", tr("Apps"), ("app-passwords", "app-password-deleted")),
+    Section("devices", tr("Devices"), ("logged-out",)),
+)
 
 
 class AccountPages(LoginSteps):
@@ -149,6 +160,7 @@ class AccountPages(LoginSteps):
         return self._context.page(
             request,
             "account/account.html",
+            section=current_section(request, _SECTIONS),
             account=account,
             provider=self._provider_name,
             issuer=plain_issuer(self._context.config.oidc_issuer),

@@ -23,6 +23,7 @@ from penncloud.web.admin._dns import DnsPages
 from penncloud.web.admin._graphs import HistoryPages
 from penncloud.web.admin._groups import GroupPages
 from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
+from penncloud.web.admin._layout import sidebar_groups
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
 from penncloud.web.admin._overview import OverviewPages
@@ -48,6 +49,9 @@ _ERRORS: Final = {
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add(tr("Admin"), "/admin", icon="admin", admin_only=True)
     context.templates.filters["cause"] = translate_cause
+    context.templates.globals["console_sidebar"] = sidebar_groups(
+        has_tablets=not context.cluster.store.url
+    )
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
     _mount_machines(get, post, context)

@@ -19,6 +19,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section
 
 _DONE: Final = {
     "saved": tr("Plan saved."),
@@ -34,6 +35,11 @@ _NUMBERS: Final = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly", "
 class BackupPages(AdminPages):
     tab = "backups"
     done = _DONE
+    sections = (
+        Section("state", tr("State")),
+        Section("plan", tr("Plan"), ("backups",)),
+        Section("key", tr("Recovery key"), ("test-key",)),
+    )
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Show state and plan. After a problem with the plan, the form still has what was entered."""

@@ -23,6 +23,7 @@ from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section
 
 # After a refusal, the forms have these again. The key and the password never return to the browser.
 _KEPT_FIELDS: Final = ("provider", "server", "ttl", "spf_includes", "machine", "addresses")
@@ -37,6 +38,10 @@ class DnsPages(AdminPages):
         "disconnect": tr("The records stay as they are. Revoke the key at the provider."),
         "stored": tr("The change is saved, but not in DNS yet."),
     }
+    sections = (
+        Section("records", tr("Records")),
+        Section("provider", tr("Provider"), ("preview", "disconnect", "addresses")),
+    )
 
     async def show(self, request: WebRequest, problem: str = "", action: str = "") -> bytes:
         directory = self._context.directory

@@ -17,6 +17,7 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, members_page
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section
 
 _DONE: Final = {**DONE, "created": tr("Group created."), "settings": tr("Settings saved.")}
 _REFUSALS: Final = (
@@ -33,6 +34,10 @@ _REFUSALS: Final = (
 class GroupPages(AdminPages):
     tab = "groups"
     done = _DONE
+    sections = (
+        Section("members", tr("Members")),
+        Section("settings", tr("Settings"), ("settings", "created")),
+    )
 
     async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:
         """Show a group. After a problem, the form still has what was entered."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import cache
 from typing import Any, ClassVar, Final
 
 from attrs import frozen
@@ -12,6 +11,7 @@ from penncloud.platform.i18n import Listed, as_sentence, message_of, tr
 from penncloud.services.base.causes import translate_cause
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section, current_section
 
 CSV: Final = "text/csv; charset=utf-8"
 # The console does not open again with a question.
@@ -22,19 +22,11 @@ _QUESTIONS: Final = ("confirm", "delete_owner")
 class _Tab:
     key: str
     title: str
+    icon: str
 
     @property
     def path(self) -> str:
         return "/admin" if self.key == "overview" else f"/admin/{self.key}"
-
-
-@frozen
-class _Section:
-    title: str
-    tabs: Sequence[_Tab]
-
-    def has(self, key: str) -> bool:
-        return any(each.key == key for each in self.tabs)
 
 
 def without_backticks(error: Exception) -> str:
@@ -43,34 +35,34 @@ def without_backticks(error: Exception) -> str:
     return translate_cause(as_sentence(cause)).replace("`", "")
 
 
-@cache
-def _sections(*, has_tablets: bool) -> list[_Section]:
-    tablets: dict[str, str] = {"tablets": tr("Tablets")} if has_tablets else {}
-    titles: dict[str, dict[str, str]] = {
-        tr("Overview"): {"overview": tr("Overview")},
-        tr("People"): {
-            "users": tr("Users"),
-            "groups": tr("Groups"),
-            "addresses": tr("Addresses"),
-            "rooms": tr("Rooms"),
-            "links": tr("Links"),
-        },
-        tr("Cloud"): {
-            "servers": tr("Servers"),
-            "dns": "DNS",
-            "backups": tr("Backups"),
-            "settings": tr("Settings"),
-        },
-        tr("Activity"): {
-            "mail-queue": tr("Mail queue"),
-            "jobs": tr("Jobs"),
-            "audit": tr("Audit log"),
-        },
-        tr("Data"): {**tablets, "cells": tr("Raw data")},
+def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Tab]]:
+    """Return the links of the sidebar by their heading."""
+    tablets = [_Tab("tablets", tr("Tablets"), "grid")] if has_tablets else []
+    return {
+        "": [_Tab("overview", tr("Overview"), "chart")],
+        tr("People"): [
+            _Tab("users", tr("Users"), "account"),
+            _Tab("groups", tr("Groups"), "people"),
+            _Tab("addresses", tr("Addresses"), "mail"),
+            _Tab("rooms", tr("Rooms"), "calendar"),
+            _Tab("links", tr("Links"), "link"),
+        ],
+        tr("Cloud"): [
+            _Tab("settings", tr("Settings"), "settings"),
+            _Tab("backups", tr("Backups"), "archive"),
+            _Tab("dns", "DNS", "globe"),
+        ],
+        tr("Activity"): [
+            _Tab("mail-queue", tr("Mail queue"), "send"),
+            _Tab("jobs", tr("Jobs"), "clock"),
+            _Tab("audit", tr("Audit log"), "history"),
+        ],
+        tr("System"): [
+            _Tab("servers", tr("Servers"), "server"),
+            *tablets,
+            _Tab("cells", tr("Raw data"), "table"),
+        ],
     }
-    return [
-        _Section(title, [_Tab(*each) for each in tabs.items()]) for title, tabs in titles.items()
-    ]
 
 
 class AdminPages(Pages):
@@ -78,6 +70,8 @@ class AdminPages(Pages):
     tab = ""
     # Confirmations, by the argument `done` with which an action redirects.
     done: ClassVar[Mapping[str, str]] = {}
+    # The sections of the long page among them.
+    sections: ClassVar[Sequence[Section]] = ()
 
     def _page(self, request: WebRequest, template: str, problem: str = "", **values: Any) -> bytes:
         """Render `admin/TEMPLATE.html`."""
@@ -95,7 +89,8 @@ class AdminPages(Pages):
         return {
             "tab": self.tab or template,
             "has_tablets": has_tablets,
-            "sections": _sections(has_tablets=has_tablets),
+            "sections": self.sections,
+            "section": current_section(request, self.sections) if self.sections else None,
             "done": self.done.get(done, ""),
             # Only responses to POST show secrets.
             "is_place": request.method == b"GET" and not done and template not in _QUESTIONS,

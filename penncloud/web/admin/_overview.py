@@ -1,4 +1,4 @@
-"""The first page of the admin console: whether all is well, the problems, servers and graphs."""
+"""The first page of the admin console: people, problems, servers and graphs."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import Health, NoSuchWarning
-from penncloud.store.table import Unavailable
+from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._graphs import Graphs, graphs_of
 from penncloud.web.admin._remedies import remedy_for
@@ -20,6 +20,7 @@ from penncloud.web.core.request import WebRequest
 # Checks that take longer go on, and the next update of the page shows them.
 PATIENCE_S: Final = 1.0
 _CHANGE_PATIENCE_S: Final = 5.0
+MAX_COUNTED: Final = 500
 
 
 class OverviewPages(ClusterPages):
@@ -34,7 +35,8 @@ class OverviewPages(ClusterPages):
 
     async def show(self, request: WebRequest) -> bytes:
         state = both(self._health.worded_status(PATIENCE_S), self._known_servers(request))
-        (status, servers), graphs = await both(state, self._graphs(request))
+        figures = both(self._count_people(request), self._graphs(request))
+        (status, servers), (people, graphs) = await both(state, figures)
         now = self._cloud.environment.now()
         releases = {name: x.text(now) for name, x in self._health.checks.releases().items()}
         known = servers["overview"].servers if servers["overview"] else ()
@@ -42,6 +44,9 @@ class OverviewPages(ClusterPages):
             request,
             "overview",
             status=status,
+            people=people,
+            max_counted=MAX_COUNTED,
+            shows_servers=bool(request.query.text("server", "")),
             graphs=graphs,
             releases=releases,
             remedy_for=partial(remedy_for, servers=known, user=request.login.name),
@@ -61,6 +66,18 @@ class OverviewPages(ClusterPages):
         except NoSuchWarning:
             return see_other(request, "/admin")  # It has changed since the page was shown.
         return see_other(request, f"/admin?done={action}")
+
+    async def _count_people(self, request: WebRequest) -> tuple[int, int] | None:
+        """Return the numbers of users and groups, or None for an update or if the store fails."""
+        if request.query.text("live", ""):
+            return None
+        try:
+            return await both(
+                self._cloud.accounts.count(MAX_COUNTED + 1, PATIENCE_S),
+                self._cloud.groups.count(MAX_COUNTED + 1, PATIENCE_S),
+            )
+        except (Unavailable, StorageFailed):
+            return None
 
     async def _graphs(self, request: WebRequest) -> Graphs | None:
         """Return the graphs, or None for an update by admin.js, which does not replace them."""

@@ -18,12 +18,17 @@ from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section
 
 _DONE: Final = {"saved": tr("Settings saved.")}
 
 
 class SettingsPages(AdminPages):
     done = _DONE
+    sections = (
+        Section("general", tr("General")),
+        Section("configuration", tr("Configuration")),
+    )
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Show the settings. After a problem, the form still has what was entered."""

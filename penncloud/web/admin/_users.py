@@ -21,6 +21,7 @@ from penncloud.web.admin._layout import CSV, AdminPages
 from penncloud.web.core.application import see_other, send_download
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section
 
 # Users on one page.
 PER_PAGE: Final = 50
@@ -47,6 +48,14 @@ class UserPages(AdminPages):
 
     tab = "users"
     done = _DONE
+    sections = (
+        Section("account", tr("Account")),
+        Section(
+            "access",
+            tr("Access"),
+            ("reset", "revoke", "reset-two-factor", "disable", "enable", "promote", "demote"),
+        ),
+    )
 
     async def users(self, request: WebRequest) -> bytes:
         """Return the table of users, who match the argument `q`."""

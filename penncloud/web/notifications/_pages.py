@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -17,8 +17,11 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section, current_section
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.notifications._live import state_of
+
+_SECTIONS: Final = Section("general", tr("General")), Section("kinds", tr("Kinds"))
 
 
 async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
@@ -75,7 +78,8 @@ class NotificationPages(Pages):
         except BadSettings as error:
             typed = msgspec.convert(entered, Settings)
             return await self.settings(request, typed, sentence(error))
-        return see_other(request, "/notifications/settings?saved=1")
+        section = "&section=kinds" if request.query.text("section", "") == "kinds" else ""
+        return see_other(request, f"/notifications/settings?saved=1{section}")
 
     async def settings(
         self, request: WebRequest, typed: Settings | None = None, problem: str = ""
@@ -88,6 +92,8 @@ class NotificationPages(Pages):
             request,
             "notifications/settings.html",
             problem,
+            sections=_SECTIONS,
+            section=current_section(request, _SECTIONS),
             settings=typed or stored,
             zone=str(time_zone(request)),
             kinds=self._cloud.notifications.kinds,

@@ -1,44 +1,41 @@
-// The buttons that turn push messages on and off in this browser.
+// The switch for push messages in this browser.
 
 import { RequestFailed } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { pushState, subscribeToPush, unsubscribeFromPush } from "./push.js";
 
-const root = document.querySelector("[data-push]");
-const problem = root.querySelector("[data-problem]");
+const root = /** @type {HTMLElement} */ (document.querySelector("[data-push]"));
+const problem = /** @type {HTMLElement} */ (root.querySelector("[data-problem]"));
+const button = /** @type {HTMLButtonElement} */ (root.querySelector('[role="switch"]'));
 
 async function showState() {
   const state = await pushState();
   for (const part of root.querySelectorAll("[data-state]")) {
-    part.hidden = part.dataset.state !== state;
+    part.toggleAttribute("hidden", part.getAttribute("data-state") !== state);
+  }
+  button.setAttribute("aria-checked", String(state === "on"));
+  button.disabled = state !== "on" && state !== "off";
+}
+
+/** @param {Error} error */
+function showProblem(error) {
+  problem.textContent = error instanceof RequestFailed ? error.message : tr("The browser cannot use its push service: {reason}", { reason: error.message });
+  problem.hidden = button.disabled = false;
+}
+
+async function toggle() {
+  problem.hidden = button.disabled = true;
+  if (button.getAttribute("aria-checked") === "true") {
+    await unsubscribeFromPush();
+  } else if ((await Notification.requestPermission()) === "granted") { // Safari asks only directly after a click.
+    await subscribeToPush();
+  }
+  if (document.querySelector("[data-push-devices]")) {
+    location.replace("/account/push");
+  } else {
+    await showState();
   }
 }
 
-function showProblem(error) {
-  problem.textContent = error instanceof RequestFailed ? error.message : tr("The browser cannot use its push service: {reason}", { reason: error.message });
-  problem.hidden = false;
-}
-
-function onClick(button, change) {
-  button.addEventListener("click", async () => {
-    button.disabled = true;
-    problem.hidden = true;
-    try {
-      await change();
-      if (document.querySelector("[data-push-devices]")) {
-        location.replace("/account/push");
-      } else {
-        await showState();
-        root.querySelector("button:not([hidden])")?.focus();
-      }
-    } catch (error) {
-      showProblem(error);
-    }
-    button.disabled = false;
-  });
-}
-
-// Safari asks for the permission only directly after a click.
-onClick(root.querySelector("[data-turn-on]"), async () => (await Notification.requestPermission()) === "granted" && subscribeToPush());
-onClick(root.querySelector("[data-turn-off]"), unsubscribeFromPush);
+button.addEventListener("click", () => toggle().catch(showProblem).then(() => button.focus()));
 showState().catch(showProblem);

@@ -54,7 +54,9 @@ class PageTests(OverviewCase):
 
     async def test_each_tab_has_a_translated_name_and_title(self):
         tabs = dict(
-            re.findall(r'<a href="(/admin/[\w-]+)">([^<]+)', await self.translated("/admin"))
+            re.findall(
+                r'side-link" href="(/admin/[\w-]+)".*?<bdi>([^<]+)', await self.translated("/admin")
+            )
         )
         self.assertIn("/admin/backups", tabs)
         del tabs["/admin/dns"]

@@ -65,6 +65,13 @@ class OverviewCase(ApiCase):
 
 
 class OverviewTests(OverviewCase):
+    async def test_people_and_health_come_before_the_folded_servers(self):
+        await self.cloud.groups.create("lab", members=["ada"])
+        order = r'(?s)Users</span> <strong>3<.*Groups</span> <strong>1<.*id="summary".*'
+        self.assertRegex(await self.page(), order + r'<details class="health">.*data-pid')
+        self.patch(_overview, "MAX_COUNTED", 2)
+        self.assertIn("<strong>2+<", await self.page())
+
     async def test_one_sentence_and_then_each_problem_with_what_to_do(self):
         page = await self.page()
         self.assertEqual(text_of(page, "summary"), "All is well.")

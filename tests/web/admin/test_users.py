@@ -89,7 +89,7 @@ class UserPagesTests(FrontendTests):
         page = (await anna.get("/admin/users?q=ann")).text
         self.assertIn("/admin/users/anna", page)
         self.assertNotIn("/admin/users/admin", page)
-        self.assertNotIn("Disable account", (await anna.get("/admin/users/anna")).text)
+        self.assertNotIn("/anna/disable", (await anna.get("/admin/users/anna")).text)
         self.assertEqual((await self.post(anna, "/admin/users/anna/demote")).status, 409)
         await self.post(admin, "/admin/users/anna/disable")
         self.assertEqual((await anna.log_in("anna")).status, 403)

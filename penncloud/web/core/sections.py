@@ -1,0 +1,29 @@
+"""Long pages that show one section at a time, with the macros of `sections.html`.
+
+The response has all sections, because only the browser knows the anchor of an address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+
+from penncloud.web.core.request import WebRequest
+
+
+@frozen
+class Section:
+    """`actions` lead back to the section: the last part of a form's path, or its argument `done`."""
+
+    key: str
+    title: str
+    actions: tuple[str, ...] = ()
+
+
+def current_section(request: WebRequest, sections: Sequence[Section]) -> Section:
+    """Return the section that the argument `section` names, that of the action, or the first."""
+    key, action = request.query.text("section", ""), request.query.text("done", "")
+    if request.method == b"POST":
+        action = request.path.decode("utf-8", "replace").rpartition("/")[2]
+    return next((x for x in sections if x.key == key or action in x.actions), sections[0])

@@ -1,0 +1,16 @@
+// Lets the navigation and the heading name the section that an anchor, such as /account#password, has opened.
+
+function markSection() {
+  const target = document.getElementById(location.hash.slice(1));
+  const section = target?.closest(".page-section") ?? document.querySelector(".page-section.current");
+  const link = document.querySelector(`nav a[href$="?section=${section?.getAttribute("data-section")}"]`);
+  link?.closest("nav")?.querySelector("[aria-current]")?.removeAttribute("aria-current");
+  link?.setAttribute("aria-current", "page");
+  const heading = document.querySelector("[data-section-title]");
+  if (link && heading) {
+    heading.textContent = link.textContent;
+  }
+}
+
+addEventListener("hashchange", markSection);
+markSection();
