@@ -1,14 +1,15 @@
 // The forms in which comments are being written. Their texts outlast a reload of the tab.
 
+import { Drafts } from "../core/drafts.js";
 import { isComposing } from "../core/i18n.js";
 import { forgotten } from "../app/privacy.js";
 import { Completion } from "../chat/completion.js";
 import { copyPart } from "./comment-cards.js";
 import { documentUrl, isGuest, storageKey } from "./place.js";
 
-const KEY = `comments:${storageKey}`;
+const stored = new Drafts(`comments:${storageKey}`, { isPerTab: true });
 
-export class Drafts {
+export class CommentDrafts {
   /** Each is `{kind, thread, comment, place, form, field}`. The kind is "new", "reply" or "edit"; only "new" has a place. */
   all = [];
   #send;
@@ -21,11 +22,7 @@ export class Drafts {
 
   async restore() {
     await forgotten;
-    try {
-      JSON.parse(sessionStorage.getItem(KEY))?.forEach((each) => this.add(each));
-    } catch {
-      // The storage is switched off.
-    }
+    stored.read()?.forEach((each) => this.add(each));
   }
 
   of(thread) {
@@ -95,10 +92,6 @@ export class Drafts {
 
   #keep() {
     const drafts = this.all.map(({ kind, thread, comment, place, field }) => ({ kind, thread, comment, place, text: field.value }));
-    try {
-      sessionStorage.setItem(KEY, JSON.stringify(drafts.filter(({ text }) => text)));
-    } catch {
-      // The storage is full or switched off. The form still has the text.
-    }
+    stored.save("", drafts.filter(({ text }) => text));
   }
 }

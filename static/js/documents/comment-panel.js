@@ -5,7 +5,7 @@ import { EditorView } from "../../vendor/editor/libraries.mjs";
 import { act, showNotice } from "../core/notice.js";
 import { clearSeen } from "../notifications/notifications.js";
 import { Card, arrange } from "./comment-cards.js";
-import { Drafts } from "./comment-drafts.js";
+import { CommentDrafts } from "./comment-drafts.js";
 import { Highlights } from "./comment-highlights.js";
 import { Threads, newId } from "./comment-threads.js";
 import { root } from "./place.js";
@@ -20,7 +20,7 @@ export class CommentPanel {
   #view;
   #threads;
   #highlights;
-  #drafts = new Drafts((draft) => this.#send(draft), (draft, hadFocus) => this.#afterDraft(draft, hadFocus));
+  #drafts = new CommentDrafts((draft) => this.#send(draft), (draft, hadFocus) => this.#afterDraft(draft, hadFocus));
   #restored = this.#drafts.restore();
   #cards = new Map();
   #active = "";

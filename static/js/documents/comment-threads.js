@@ -1,8 +1,7 @@
 // Keeps the threads equal to those of the server (web/files/documents/_comments.py).
 
 import { postJson, request } from "../core/http.js";
-import { keep, kept } from "./outbox.js";
-import { documentUrl, isGuest } from "./place.js";
+import { documentUrl, guestValues, isGuest } from "./place.js";
 
 const RETRY_MS = 3_000;
 
@@ -10,8 +9,8 @@ export const newId = () => [...crypto.getRandomValues(new Uint32Array(4))].map((
 
 // The server recognizes a guest's own comments by it.
 function guestSecret() {
-  const secret = kept("guest-secret") ?? newId();
-  keep("guest-secret", secret);
+  const secret = guestValues.read("secret") ?? newId();
+  guestValues.save("secret", secret);
   return secret;
 }
 

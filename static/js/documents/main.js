@@ -5,9 +5,11 @@ import { showNotice } from "../core/notice.js";
 import { binding } from "./binding.js";
 import { cursors, selectionOf } from "./cursors.js";
 import { createEditor } from "./editor/editor.js";
+import { connectFileActions } from "./file-actions.js";
+import { mentions, showOwnMention } from "./mentions.js";
 import { showNotices } from "./notices.js";
 import { showPeople } from "./people.js";
-import { askForName, documentUrl, files, root, storageKey } from "./place.js";
+import { askForName, documentUrl, files, isGuest, root, storageKey } from "./place.js";
 import { SharedDocument } from "./shared-document.js";
 
 const shared = new SharedDocument(() => documentUrl("socket"), storageKey);
@@ -18,13 +20,15 @@ export const opened = promise;
 
 function open() {
   const readOnly = new Compartment();
+  const isMarkdown = "markdown" in root.dataset;
   const extensions = [
     EditorView.cspNonce.of(root.nonce),
     readOnly.of(EditorState.readOnly.of(!shared.canEdit)),
     binding(shared, { maxBytes: Number(root.dataset.maxBytes), onTooLong: () => showNotice(root.dataset.tooLong) }),
     cursors(shared),
+    isMarkdown && !isGuest ? mentions(document.getElementById("mention-options")) : [],
   ];
-  const view = createEditor(root, { text: shared.text.toString(), isMarkdown: "markdown" in root.dataset, extensions, files });
+  const view = createEditor(root, { text: shared.text.toString(), isMarkdown, extensions, files });
   shared.on("state", () => {
     if (view.state.readOnly === shared.canEdit) {
       view.dispatch({ effects: readOnly.reconfigure(EditorState.readOnly.of(!shared.canEdit)) });
@@ -38,13 +42,15 @@ function open() {
   if (document.activeElement === document.body && (!view.state.doc.length || matchMedia("(pointer: fine)").matches)) {
     view.focus();
   }
+  if (location.hash === "#mention") {
+    showOwnMention(view);
+  }
   resolve({ shared, view });
 }
 
 shared.addEventListener("status", open, { once: true });
 showNotices(shared);
 askForName(() => shared.reconnect());
-root.querySelector("[data-share]")?.addEventListener("click", async () => {
-  const { share } = await import("../files/share.js");
-  share(root.dataset.folder, root.dataset.name).catch((error) => showNotice(error.message));
-});
+if (!isGuest) {
+  connectFileActions();
+}

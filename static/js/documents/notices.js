@@ -1,15 +1,16 @@
 // Tells whether everything is saved, and gives the user the text that cannot be.
 
+import { Drafts } from "../core/drafts.js";
 import { shortcutKey, trc } from "../core/i18n.js";
 import { postJson } from "../core/http.js";
 import { showNotice } from "../core/notice.js";
-import { keep, kept, keptKeys } from "./outbox.js";
+import { showName } from "./file-actions.js";
 import { isGuest, root, storageKey } from "./place.js";
 
 // Most edits are confirmed sooner, and the label would flicker.
 const SAVING_SHOWN_MS = 500;
 const UNREACHABLE_MS = 10_000;
-const REFUSED_PREFIX = `refused:${storageKey}:`;
+const refused = new Drafts(`refused:${storageKey}:`);
 
 const notice = (name) => root.querySelector(`[data-tells="${name}"]`);
 const sentence = (text) => text.replace(/^./, (first) => first.toUpperCase()).replace(/[^.。]$/, (last) => last + trc("the end of a sentence", "."));
@@ -53,15 +54,15 @@ function followStatus(shared) {
   let codec;
   shared.on("status", () => {
     const { status } = shared;
-    root.dataset.name = root.querySelector("h1 bdi").textContent = status.name;
+    showName(status.name);
     root.dataset.folder = status.folder;
-    document.title = `${status.name} · PennCloud`;
     notice("space").hidden = !status.lacks_space;
     if (codec && !codec.startsWith("utf-") && status.codec === "utf-8") {
       showNotice(root.dataset.converted);
     }
     ({ codec } = status);
     if (!isGuest) {
+      root.querySelector("[data-rename]").hidden = !status.can_edit;
       history.replaceState(history.state, "", `/file/edit?id=${status.address}${location.hash}`);
     }
   });
@@ -71,7 +72,7 @@ function followStatus(shared) {
 function followRefusals(shared) {
   const element = notice("refused");
   const [copy, take, dismiss] = element.querySelectorAll("a, button");
-  const waiting = keptKeys(REFUSED_PREFIX).map((key) => ({ key, ...JSON.parse(kept(key)) }));
+  const waiting = refused.names().map((key) => ({ key, ...refused.read(key) }));
 
   function show() {
     const { reason = "", text = null, copyUrl = "" } = waiting[0] ?? {};
@@ -80,8 +81,8 @@ function followRefusals(shared) {
   }
 
   shared.on("refused", async ({ reason, text }) => {
-    const refusal = { key: REFUSED_PREFIX + Math.random(), reason, text };
-    keep(refusal.key, JSON.stringify({ reason, text }));
+    const refusal = { key: String(Math.random()), reason, text };
+    refused.save(refusal.key, { reason, text });
     waiting.push(refusal);
     show();
     if (!isGuest && text !== null && shared.status?.can_edit) {
@@ -90,14 +91,14 @@ function followRefusals(shared) {
       const saved = await postJson("/file/edit", { folder, name, text, etag: "none", as_utf8: true }, { isRepeatable: true }).catch(() => null);
       if (saved) {
         refusal.copyUrl = saved.edit;
-        keep(refusal.key, null);
+        refused.remove(refusal.key);
         show();
       }
     }
   });
   take.addEventListener("click", () => download(waiting[0].text));
   dismiss.addEventListener("click", () => {
-    keep(waiting.shift().key, null);
+    refused.remove(waiting.shift().key);
     show();
   });
   show();

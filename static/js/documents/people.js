@@ -29,10 +29,7 @@ export function showPeople(root, shared, goTo) {
   function entry([key, person]) {
     const element = document.createElement("button");
     element.append(avatar(person), Object.assign(document.createElement("bdi"), { textContent: labelOf(person) }));
-    element.addEventListener("click", () => {
-      menu.hidePopover();
-      goTo(shared.people.get(key));
-    });
+    element.addEventListener("click", () => goTo(shared.people.get(key)));
     return element;
   }
 

@@ -1,7 +1,8 @@
 // The document of this page, and the addresses of its routes.
 
-import { request, userName } from "../core/http.js";
-import { keep, kept } from "./outbox.js";
+import { Drafts } from "../core/drafts.js";
+import { userName } from "../core/http.js";
+import { persisting, upload } from "../core/upload.js";
 
 export const root = document.querySelector("[data-document]");
 const { document: id, link } = root.dataset;
@@ -9,7 +10,8 @@ const { document: id, link } = root.dataset;
 export const isGuest = Boolean(link);
 export const storageKey = `document:${isGuest ? `guest/${link}` : userName}:${id}`;
 
-let guestName = kept("guest-name") ?? "";
+export const guestValues = new Drafts("guest-", { isText: true });
+let guestName = guestValues.read("name") ?? "";
 
 /** Return the address of a route of the document, such as "socket". */
 export function documentUrl(route, query = {}) {
@@ -24,7 +26,7 @@ export function askForName(onChange) {
     field.addEventListener("change", () => {
       if (field.reportValidity()) {
         guestName = field.value;
-        keep("guest-name", guestName);
+        guestValues.save("name", guestName);
         onChange();
       }
     });
@@ -36,8 +38,8 @@ export const files = {
   url: (path) => documentUrl("picture", { path }),
   link: (path) => documentUrl("link", { path }),
   async store(file) {
-    const upload = crypto.getRandomValues(new Uint32Array(4)).join("x");
-    const response = await request(documentUrl("picture", { name: file.name ?? "", upload }), { method: "POST", body: file, isRepeatable: true });
+    const url = documentUrl("picture", { name: file.name ?? "", upload: crypto.getRandomValues(new Uint32Array(4)).join("x") });
+    const response = await persisting(() => upload(url, file));
     return (await response.json()).path;
   },
 };

@@ -56,7 +56,13 @@ async def user_editor(
     """The page has the text of `note` for scripts. Raises FilesError."""
     document = await context.cloud.documents.open_file(User(request.login.name), address)
     return await _page(
-        context, request, document, token="", close_url=url_of(document.folder.names), note=note
+        context,
+        request,
+        document,
+        token="",
+        file_url=address.url,
+        close_url=url_of(document.folder.names),
+        note=note,
     )
 
 
@@ -70,7 +76,7 @@ async def guest_editor(
     except NotEditable as error:
         raise WebError(409, sentence(error)) from error
     return await _page(
-        context, request, document, token=guest.token, close_url=close_url, note=None
+        context, request, document, token=guest.token, file_url="", close_url=close_url, note=None
     )
 
 

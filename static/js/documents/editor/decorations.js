@@ -4,6 +4,7 @@ import { BlockWrapper, Decoration, EditorView, ViewPlugin } from "../../../vendo
 import { linkTarget } from "./addresses.js";
 import { isFormatted } from "./context.js";
 import { decodeEntities } from "./html-tags.js";
+import { isMention } from "./mention-syntax.js";
 import {
   cursorLine,
   htmlOf,
@@ -31,7 +32,8 @@ const hide = (from, to, widget) => (from < to ? [Decoration.replace({ widget }).
 
 function linkMark(state, link) {
   const href = linkTarget(state, link);
-  return Decoration.mark(href ? { tagName: "a", attributes: { href, tabindex: "-1" } } : { class: "md-unsafe-link" });
+  const attributes = { href, tabindex: "-1", ...(link.kind && isMention(state, link) && { class: "mention" }) };
+  return Decoration.mark(href ? { tagName: "a", attributes } : { class: "md-unsafe-link" });
 }
 
 function decorateAtom(state, atom) {

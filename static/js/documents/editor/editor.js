@@ -26,6 +26,7 @@ import { decorations } from "./decorations.js";
 import { find, openFind } from "./find.js";
 import { clearFormats, toggleFormat } from "./inline-editing.js";
 import { editLink, links, openLink } from "./links.js";
+import { deleteMention } from "./mention-syntax.js";
 import { outline, toggleOutline } from "./outline.js";
 import { phrases } from "./phrases.js";
 import { connectPrinting, printDocument } from "./printing.js";
@@ -47,7 +48,10 @@ import { connectInputMethods, formattedTyping, textInput } from "./typing.js";
 const LEVELS = [0, 1, 2, 3, 4, 5, 6];
 const ESCAPE_MS = 60_000;
 const mode = new Compartment();
-const formatted = [isFormatted.of(true), EditorView.editorAttributes.of({ class: "md-formatted" }), cursorMovement, formattedTyping, links];
+const formatted = [
+  [isFormatted.of(true), EditorView.editorAttributes.of({ class: "md-formatted" })],
+  [keymap.of([{ key: "Backspace", run: deleteMention }]), cursorMovement, formattedTyping, links],
+];
 
 function toggleSource(view) {
   const { head } = view.state.selection.main;

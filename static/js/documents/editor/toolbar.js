@@ -67,14 +67,7 @@ class Toolbar {
       }
     });
     this.style?.addEventListener("keyup", () => (this.isStepping = false));
-    this.menu?.addEventListener("beforetoggle", () => this.placeMenu());
     this.show(view.state);
-  }
-
-  placeMenu() {
-    const { left, right, bottom } = this.menu.previousElementSibling.getBoundingClientRect();
-    this.menu.style.setProperty("--offset", `${document.dir === "rtl" ? innerWidth - right : left}px`);
-    this.menu.style.setProperty("--top", `${bottom}px`);
   }
 
   setTabStop(stop) {
@@ -83,17 +76,15 @@ class Toolbar {
   }
 
   handleKey(event, view) {
-    const isInMenu = this.menu?.matches(":popover-open");
-    const tools = (isInMenu ? [...this.menu.children] : this.tools).filter((tool) => !tool.disabled);
+    const tools = this.tools.filter((tool) => !tool.disabled);
     const index = tools.indexOf(event.target);
     const step = this.element.matches(":dir(rtl)") ? -1 : 1;
-    const arrows = isInMenu ? { ArrowDown: index + 1, ArrowUp: index - 1 } : { ArrowRight: index + step, ArrowLeft: index - step };
-    const next = { ...arrows, Home: 0, End: -1 }[event.key];
+    const next = { ArrowRight: index + step, ArrowLeft: index - step, Home: 0, End: -1 }[event.key];
     this.isStepping = event.target === this.style && /^Arrow(Up|Down)/.test(event.key) && !event.altKey;
     if (next !== undefined) {
       event.preventDefault();
       tools.at(next % tools.length).focus();
-    } else if (event.key === "Escape" && !isInMenu) {
+    } else if (event.key === "Escape") {
       view.focus();
     }
   }
