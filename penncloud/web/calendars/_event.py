@@ -47,6 +47,7 @@ from penncloud.web.calendars._listing import (
 )
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._successors import successor_in_place, successors_of_update
 from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of, read_choice
 from penncloud.web.core.application import Application, see_other
@@ -137,6 +138,7 @@ class EventPages(Pages):
         return self._context.page(
             request,
             "calendars/event.html",
+            sidebar=await read_sidebar(self._context, request),
             title=event_title(view, item, event) or NO_TITLE,
             back=day_path(opened.day(zone)),
             view=view,
@@ -285,7 +287,12 @@ class EventPages(Pages):
         )
         if request.wants_page and steps:
             return self._context.page(
-                request, "calendars/done.html", message=message, undo=undo_text(steps), back=back
+                request,
+                "calendars/done.html",
+                sidebar=await read_sidebar(self._context, request),
+                message=message,
+                undo=undo_text(steps),
+                back=back,
             )
         successors = [await successor_in_place(opened.view, opened.item)]
         return done(request, message, day, steps, url=back, successors=successors)

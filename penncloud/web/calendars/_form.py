@@ -31,6 +31,7 @@ from penncloud.web.calendars._attendees import (
 from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._successors import successors_of_new, successors_of_update
 from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day, read_json
 from penncloud.web.core.application import Application
@@ -287,6 +288,7 @@ class EventForm(Pages):
             "calendars/form.html",
             problem,
             status,
+            sidebar=await read_sidebar(self._context, request, views),
             action=event.path("edit") if event else _NEW,
             back=day_path(read_day(opened.when.start_date)),
             typed=typed,

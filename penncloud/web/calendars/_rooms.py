@@ -10,6 +10,7 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.calendars.scheduling.rooms import Room, RoomKind
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
@@ -68,7 +69,13 @@ def mount_rooms(app: Application, context: WebContext) -> None:
     @app.route("/calendar/rooms")
     async def show(request: WebRequest) -> bytes:
         found, shown = await both(rooms.all(), rooms.shown(request.login.name))
-        return context.page(request, "calendars/rooms.html", rooms=found, shown=shown)
+        return context.page(
+            request,
+            "calendars/rooms.html",
+            sidebar=await read_sidebar(context, request),
+            rooms=found,
+            shown=shown,
+        )
 
     @app.route("/calendar/rooms", methods=["POST"], errors={NoSuchCollection: 404})
     async def choose(request: WebRequest) -> bytes:

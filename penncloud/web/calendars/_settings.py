@@ -21,6 +21,7 @@ from penncloud.services.calendars.view import COLOR, HIDDEN, BusyTimes, Calendar
 from penncloud.services.collections.collections import DEFAULT, BadCollection
 from penncloud.web.calendars._listing import COLORS, color_of
 from penncloud.web.calendars._results import ERRORS, done
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._typed import chosen_minutes, read_clock
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages
@@ -102,6 +103,7 @@ class SettingsPages(Pages):
             request,
             "calendars/settings.html",
             problem,
+            sidebar=await read_sidebar(self._context, request),
             view=view,
             title=title,
             color=color,
@@ -121,7 +123,9 @@ class PreferencePages(Pages):
         app.route("/calendar/preferences", methods=["POST"])(self.save)
 
     async def show(self, request: WebRequest) -> bytes:
-        return self._page(request, await preferences_of(self._cloud.calendars, request.login.name))
+        return await self._page(
+            request, await preferences_of(self._cloud.calendars, request.login.name)
+        )
 
     async def save(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -134,13 +138,18 @@ class PreferencePages(Pages):
         try:
             await set_preferences(self._cloud.calendars, request.login.name, chosen)
         except BadCollection as error:
-            return self._page(request, chosen, sentence(error))
+            return await self._page(request, chosen, sentence(error))
         return see_other(request, "/calendar/preferences?saved=1")
 
-    def _page(self, request: WebRequest, chosen: Preferences, problem: str = "") -> bytes:
+    async def _page(self, request: WebRequest, chosen: Preferences, problem: str = "") -> bytes:
         done = tr("Saved.") if request.query.text("saved", "") else ""
         return self._context.page(
-            request, "calendars/preferences.html", problem, chosen=chosen, done=done
+            request,
+            "calendars/preferences.html",
+            problem,
+            sidebar=await read_sidebar(self._context, request),
+            chosen=chosen,
+            done=done,
         )
 
 

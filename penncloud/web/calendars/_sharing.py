@@ -13,6 +13,7 @@ from penncloud.services.calendars.view import calendar_path
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.grants import CannotGrant
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._typed import read_choice
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
@@ -119,6 +120,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             "calendars/sharing.html",
             problem,
             422,
+            sidebar=await read_sidebar(context, request),
             done=_DONE.get(request.query.text("done", ""), ""),
             calendar=view,
             url=calendar_path(view),

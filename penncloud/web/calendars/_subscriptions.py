@@ -16,6 +16,7 @@ from penncloud.services.calendars.subscriptions import (
 )
 from penncloud.services.calendars.view import BusyTimes, CalendarView
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
@@ -76,6 +77,7 @@ def mount_subscriptions(app: Application, context: WebContext) -> None:
             "calendars/subscriptions.html",
             problem,
             422,
+            sidebar=await read_sidebar(context, request),
             done=_DONE.get(request.query.text("done", ""), ""),
             subscriptions=await subscriptions.all(request.login.name),
             entered=request.form(),

@@ -15,6 +15,7 @@ from penncloud.services.calendars.leaving import as_file, file_name
 from penncloud.services.calendars.view import BusyTimes, CalendarView
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.application import FORM_BYTES, Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
@@ -40,6 +41,7 @@ class TransferPages(Pages):
             request,
             "calendars/import.html",
             problem,
+            sidebar=await read_sidebar(self._context, request, views),
             views=views,
             report=report,
             max_bytes=MAX_FILE_BYTES,

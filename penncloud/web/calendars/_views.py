@@ -1,4 +1,4 @@
-"""The views of the calendar (month, week, day, agenda and tasks), and the topic that reloads them."""
+"""The views of the calendar (month, week, day and agenda), and the topic that reloads them."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Any, Final
 
 from attrs import field, frozen
 
-from penncloud.platform.i18n import reader_locale, tr, trc
-from penncloud.platform.i18n.formats import first_weekday
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.calendars.calendars import FEATURE
 from penncloud.services.calendars.cells import CALENDAR_ROWS, PERSONAL_ROWS
 from penncloud.services.calendars.view import BusyTimes, CalendarView
@@ -17,9 +16,9 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.web.calendars._listing import EventLists, version_of
-from penncloud.web.calendars._tasks import task_list
+from penncloud.web.calendars._sidebar import Sidebar
 from penncloud.web.calendars._typed import read_day
-from penncloud.web.core.application import Application
+from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
@@ -30,12 +29,11 @@ VIEWS: Final = {
     "week": tr("Week"),
     "month": tr("Month"),
     "agenda": trc("list of coming events", "Agenda"),
-    "tasks": tr("Tasks"),
 }
 # The script writes both. That of the day soon expires, so the next morning begins with today.
 _VIEW_COOKIE: Final = "penncloud_calendar"
 _DAY_COOKIE: Final = "penncloud_calendar_day"
-_DAYS: Final = {"day": 1, "week": 7, "agenda": 30, "tasks": 0}
+_DAYS: Final = {"day": 1, "week": 7, "agenda": 30}
 
 
 def _days(view: str, day: date) -> tuple[date, date]:
@@ -61,6 +59,10 @@ def mount(app: Application, context: WebContext) -> None:
 
     @app.route("/calendar")
     async def show(request: WebRequest) -> bytes:
+        if request.query.text("view", "") == "tasks":
+            return see_other(
+                request, "/tasks?done=1" if request.query.text("done", "") else "/tasks"
+            )
         zone = time_zone(request)
         now = datetime.fromtimestamp(context.environment.now(), zone)
         view = request.query.text("view", "") or request.cookie(_VIEW_COOKIE)
@@ -68,9 +70,7 @@ def mount(app: Application, context: WebContext) -> None:
         left_at = "" if request.query.text("view", "") else request.cookie(_DAY_COOKIE)
         day = read_day(request.query.text("date", left_at)) or now.date()
         calendars = await context.cloud.calendars.of(request.login.name)
-        tasks = await task_list(context, request, calendars) if view == "tasks" else None
-        listing = await events.between([] if tasks else calendars, *_days(view, day), zone)
-        in_grid = () if view == "agenda" else listing.events
+        listing = await events.between(calendars, *_days(view, day), zone)
         state: dict[str, Any] = {
             "view": view,
             "date": day,
@@ -78,7 +78,7 @@ def mount(app: Application, context: WebContext) -> None:
             "zone": str(zone),
             "offset": _offset_text(now),
             "version": version_of(calendars),
-            "events": [each.for_grid for each in in_grid],
+            "events": [each.for_grid for each in listing.events],
         }
         previous, following = _neighbours(view, day)
         return await context.long_page(
@@ -86,14 +86,11 @@ def mount(app: Application, context: WebContext) -> None:
             "calendars/calendar.html",
             state=state,
             views=VIEWS,
-            first_weekday=(first_weekday() + 1) % 7 if reader_locale.get().region else "",
             today=now.date(),
             previous=previous,
             following=following,
-            calendars=calendars,
+            sidebar=Sidebar(calendars, now.date()),
             listing=listing,
-            tasks=tasks,
-            nonce=context.environment.entropy(16).hex() if tasks else "",
         )
 
 

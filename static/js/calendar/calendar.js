@@ -4,23 +4,25 @@
 import { subscribe } from "../core/events.js";
 import { postForm } from "../core/http.js";
 import { isComposing, shortcutKey, tr, trc } from "../core/i18n.js";
+import { leaveTo } from "../core/leaving.js";
+import { onContextMenu } from "../core/menu.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
 import { showNotice } from "../core/notice.js";
+import { onSwipe } from "../core/swipe.js";
 import { beginLoading, changes, expected, isSending, perform, presentOf, showResult } from "./changes.js";
 import { addDays, addMonths, startOfWeek } from "./dates.js";
-import { changeOfForm, deletionOf, pathOf } from "./effects.js";
+import { answering, changeOfForm, deletionOf, pathOf } from "./effects.js";
+import { eventMenu } from "./event-menu.js";
 import { takeResult } from "./forms.js";
 import { Grid } from "./grid.js";
 import { Panel } from "./panel.js";
-import { SmallMonth } from "./small-month.js";
-import { drawTasks } from "./tasks.js";
+import { connectSidebar, drawCalendars } from "./sidebar.js";
 
 const YEAR_S = 365 * 24 * 3600;
 // After a longer absence, the calendar opens with today.
 const DAY_KEPT_S = 2 * 3600;
 const WHOLE_TITLE_CHARS = 150;
-const DAYS = { day: 1, week: 7, month: 0, agenda: 30, tasks: 0 };
-const LISTS = { agenda: trc("list of coming events", "Agenda"), tasks: tr("Tasks") };
+const DAYS = { day: 1, week: 7, month: 0, agenda: 30 };
 
 const byId = (id) => document.getElementById(id);
 const period = document.querySelector(".period");
@@ -61,10 +63,9 @@ const isGone = (url) => expected.get(url) === null || expected.get(url.split("/"
 
 const lastOfEach = (list, keyOf) => [...new Map(list.map((each) => [keyOf(each), each])).values()];
 
-/** Return the events of the grid as the user has changed them. Those of the agenda have only their addresses. */
+/** Return the events as the user has changed them. */
 function shownEvents() {
-  const listed = [...document.querySelectorAll("#agenda [data-open]")].map((link) => ({ url: link.getAttribute("href") }));
-  const events = [...listed, ...state.events, ...[...expected.values()].filter((each) => each?.id)];
+  const events = [...state.events, ...[...expected.values()].filter((each) => each?.id)];
   // A view that lacks only the latest change can have an expected event under its next address.
   const distinct = lastOfEach(events, (each) => presentOf(each).url);
   return lastOfEach(distinct, (each) => each.url).filter(({ url }) => !isGone(url));
@@ -73,38 +74,32 @@ function shownEvents() {
 function drawFrame({ view, date }) {
   period.dataset.view = view;
   period.toggleAttribute("data-loading", loadedUrl !== location.href);
-  for (const each of Object.keys(DAYS)) {
-    Object.assign(byId(`view-${each}`), { href: addressOf({ view: each, date }), ariaCurrent: each === view ? "page" : null });
+  for (const link of document.querySelectorAll("[data-shows]")) {
+    const { shows } = link.dataset;
+    Object.assign(link, { href: addressOf({ view: shows, date }), ariaCurrent: shows === view ? "page" : null });
   }
   byId("today").href = addressOf({ view, date: state.today });
   byId("previous").href = addressOf(step({ view, date }, -1));
   byId("next").href = addressOf(step({ view, date }, 1));
   byId("new-event").href = byId("add-event").href = `/calendar/new?date=${date}`;
-  const areDone = new URLSearchParams(location.search).has("done");
-  byId("open-tasks").ariaCurrent = areDone ? null : "page";
-  byId("done-tasks").ariaCurrent = areDone ? "page" : null;
-  Object.keys(LISTS).forEach((each) => (byId(each).hidden = each !== view));
-  if (view in LISTS) {
-    setTitle(LISTS[view]);
+  byId("agenda").hidden = view !== "agenda";
+  if (view === "agenda") {
+    setTitle(trc("list of coming events", "Agenda"));
   }
   if (document.activeElement.id !== "date") {
     byId("date").value = date;
   }
   smallMonth.show({ date, today: state.today, ...rangeOf({ view, date }) });
-  for (const box of document.querySelectorAll("[data-color]")) {
-    box.style.setProperty("--color", box.dataset.color);
-    box.checked = expected.get(calendarOf(box))?.isShown ?? box.defaultChecked;
-  }
+  drawCalendars();
 }
 
 function draw() {
   drawFrame(chosen());
-  drawTasks();
   for (const link of document.querySelectorAll("#agenda [data-open]")) {
     link.closest("li").hidden = isGone(link.getAttribute("href"));
   }
   if (!grid.isBusy && !isAsking) {
-    grid.show({ ...chosen(), offset: state.offset, events: shownEvents().filter((each) => each.id) });
+    grid.show({ ...chosen(), offset: state.offset, events: shownEvents() });
   }
 }
 
@@ -121,7 +116,7 @@ function completeAddress(place) {
   }
 }
 
-const shownList = () => (state.view in LISTS && !period.hasAttribute("data-loading") ? byId(state.view) : null);
+const shownList = () => (state.view === "agenda" && !period.hasAttribute("data-loading") ? byId(state.view) : null);
 const keepScroll = () => shownList() && saveScroll(loadedUrl, shownList());
 
 function replaceParts(page) {
@@ -226,22 +221,12 @@ async function remove(event) {
   }
 }
 
-const calendarOf = (box) => box.form.getAttribute("action").replace(/\/visibility$/, "");
-
-function setShown(box) {
-  const isShown = box.checked;
-  const body = new URLSearchParams({ is_shown: isShown ? "on" : "" });
-  perform({
-    effects: [[calendarOf(box), { isShown: !isShown }, { isShown }]],
-    send: () => postForm(box.form.action, body),
-    text: isShown ? tr("Calendar shown") : tr("Calendar hidden"),
-  });
+function reply(event, answer) {
+  perform({ ...answering(event.url, "all", shownEvents(), answer), send: () => post(event, pathOf(event.url, "answer"), { answer }) });
 }
 
 /** Return whether a title in the grid is that of the event. The server shortens long ones. */
 const isWhole = ({ title, isUntitled }) => !isUntitled && title.length < WHOLE_TITLE_CHARS;
-
-const closeList = () => document.querySelector("#calendars:popover-open")?.hidePopover();
 
 const panel = new Panel(byId("panel"), {
   submit: ({ form, body, send }) => perform({ ...changeOfForm(form, body, shownEvents(), state.zone), send }),
@@ -250,15 +235,21 @@ const panel = new Panel(byId("panel"), {
   locate,
 });
 
-const smallMonth = new SmallMonth(byId("small-month"), (date) => {
-  const { view } = chosen();
-  closeList();
-  navigation.go(addressOf({ view: view === "tasks" ? "day" : view, date }));
-});
+const goTo = (date) => navigation.go(addressOf({ ...chosen(), date }));
+const smallMonth = connectSidebar(goTo);
+
+const eventActions = {
+  open: (event) => (event.isTask ? leaveTo(event.url) : panel.open(event.url, event.title)),
+  edit: (event) => panel.open(pathOf(event.url, "edit"), tr("Edit event"), isWhole(event) ? event.title : null),
+  accept: (event) => reply(event, "ACCEPTED"),
+  decline: (event) => reply(event, "DECLINED"),
+  remove,
+};
+const showMenu = eventMenu(byId("event-menu"), shownEvents, eventActions);
+onContextMenu(".ec-event, #agenda [data-open]", (element) => grid.isHeld || showMenu(element));
 
 const grid = new Grid(byId("grid"), {
-  open: (event) => panel.open(event.url, event.title),
-  edit: (event) => panel.open(pathOf(event.url, "edit"), tr("Edit event"), isWhole(event) ? event.title : null),
+  ...eventActions,
   create({ start, end = "", allDay }) {
     // On a phone, the days of a month are too small to show their events.
     if (!end && chosen().view === "month" && matchMedia("(max-width: 44rem)").matches) {
@@ -268,7 +259,7 @@ const grid = new Grid(byId("grid"), {
     }
   },
   move,
-  remove,
+  showMenu,
   announce: showNotice,
   titled: setTitle,
   rested: draw,
@@ -280,29 +271,24 @@ document.addEventListener("click", (event) => {
     byId("shortcuts").showModal();
   } else if (link && isPlainClick(event)) {
     event.preventDefault();
-    closeList();
     panel.open(link.href, link.ariaLabel ?? (link.querySelector(".title") ?? link).textContent);
   }
 });
 
-document.addEventListener("change", ({ target }) => {
-  if (target.id === "date" && target.validity.valid && target.value) {
-    navigation.go(addressOf({ view: chosen().view === "tasks" ? "day" : chosen().view, date: target.value }));
-  } else if (target.matches("[data-color]")) {
-    setShown(target);
-  }
+byId("date").addEventListener("change", ({ target }) => target.validity.valid && target.value && goTo(target.value));
+
+onSwipe(period, {
+  selector: "#grid, #agenda",
+  onMove: (page, offsetPx) => (page.style.translate = offsetPx && !grid.isHeld ? `${offsetPx}px` : ""),
+  onSwipe: (_, side) => grid.isHeld || navigation.go(addressOf(step(chosen(), side === "start" ? 1 : -1))),
 });
 
-const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", s: "view-tasks", c: "new-event", "?": "keys" };
+const KEYS = { t: "today", j: "next", k: "previous", d: "view-day", w: "view-week", m: "view-month", a: "view-agenda", s: "to-tasks", c: "new-event", "?": "keys" };
 
 document.addEventListener("keydown", (event) => {
   if (!isTyping(event) && !isComposing(event) && !document.querySelector("dialog[open]") && !event.ctrlKey && !event.metaKey && !event.altKey && Object.hasOwn(KEYS, shortcutKey(event))) {
     event.preventDefault();
-    if (shortcutKey(event) === "c" && chosen().view === "tasks") {
-      byId("task-name").focus();
-    } else {
-      byId(KEYS[shortcutKey(event)]).click();
-    }
+    byId(KEYS[shortcutKey(event)]).click();
   }
 });
 

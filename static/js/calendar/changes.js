@@ -5,7 +5,7 @@ import { tr } from "../core/i18n.js";
 import { act, showNotice } from "../core/notice.js";
 import { Successors } from "./successors.js";
 
-/** What the user has made of events, tasks and calendars, by their addresses. null stands for one that is gone. */
+/** What the user has made of events and calendars, by their addresses. null stands for one that is gone. */
 export const expected = new Map();
 /** Gets "expected" when that map has changed, and "answered" when a request has ended. */
 export const changes = new EventTarget();

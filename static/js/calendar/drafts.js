@@ -1,18 +1,21 @@
 // What is typed into the form of an event stays in the tab until it is saved or cancelled.
 
+import { Drafts } from "../core/drafts.js";
+
 const TIMES = ["start_date", "start_time", "end_date", "end_time", "all_day", "days", "opened"];
+const drafts = new Drafts("calendar-draft:", { isPerTab: true, isText: true });
 const sending = new Set(); // the drafts that are on their way to the server
 
 /** New events share one draft, so that it is found again at whatever time the user clicks. A prefilled form has its own. */
 function keyOf(url) {
   const { pathname, search, searchParams } = new URL(url, location.href);
   const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees"].some((name) => searchParams.has(name));
-  return `calendar-draft:${pathname}${isBlank ? "" : search}`;
+  return isBlank ? pathname : pathname + search;
 }
 
 /** Return whether the form at this address opens with something that was typed before. */
 export function hasDraft(url) {
-  const draft = sessionStorage.getItem(keyOf(url));
+  const draft = drafts.read(keyOf(url));
   return Boolean(draft) && !sending.has(draft);
 }
 
@@ -39,13 +42,13 @@ function restore(form, draft, skipped) {
 /** Call `submit()` of the result when the form is sent, and what that returns with whether it was saved. */
 export function keepDraft(form, url) {
   const key = keyOf(url);
-  const save = () => sessionStorage.setItem(key, new URLSearchParams(new FormData(form)));
+  const save = () => drafts.save(key, new URLSearchParams(new FormData(form)));
   const note = form.querySelector("[data-restored]");
   if ("isRefused" in form.dataset) {
     save();
   } else if (hasDraft(url)) {
     const hasChosenTime = new URL(url, location.href).searchParams.has("start");
-    restore(form, new URLSearchParams(sessionStorage.getItem(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
+    restore(form, new URLSearchParams(drafts.read(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
     note.hidden = false;
   }
   // The field for people also reports input when it turns its first text into chips.
@@ -59,20 +62,20 @@ export function keepDraft(form, url) {
   for (const link of form.querySelectorAll("[data-discard]")) {
     link.addEventListener("click", () => {
       isFinished = true;
-      sessionStorage.removeItem(key);
+      drafts.remove(key);
     });
   }
   function submit() {
     save();
-    const sent = sessionStorage.getItem(key);
+    const sent = drafts.read(key);
     isFinished = true;
     sending.add(sent);
     return (isSaved) => {
       isFinished = isSaved;
       sending.delete(sent);
       // The user may have begun the next event meanwhile.
-      if (isSaved && sessionStorage.getItem(key) === sent) {
-        sessionStorage.removeItem(key);
+      if (isSaved && drafts.read(key) === sent) {
+        drafts.remove(key);
       }
     };
   }

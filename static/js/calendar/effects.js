@@ -3,7 +3,7 @@
 import { tr } from "../core/i18n.js";
 import { addDays } from "./dates.js";
 
-/** Return the address of another action on the same event or task, such as "delete". */
+/** Return the address of another action on the same event, such as "delete". */
 export function pathOf(url, action) {
   return url.replace(/^(\/calendar\/[^/]+)\/[^/]+/, `$1/${action}`);
 }
@@ -19,6 +19,11 @@ function within(url, scope, events) {
 
 export function deletionOf(url, scope, events) {
   return within(url, scope, events).map((event) => [event.url, event, null]);
+}
+
+export function answering(url, scope, events, answer) {
+  const state = answer === "DECLINED" ? "declined" : "";
+  return { text: tr("Answer sent"), effects: within(url, scope, events).map((event) => [event.url, event, { ...event, state }]) };
 }
 
 /** Return the times of a form on the reader's clock, or null if only the server can tell them. */
@@ -53,21 +58,15 @@ function saving(url, body, events, zone) {
 /** Return the options of `perform` for a form of the dialog. */
 export function changeOfForm(form, body, events, zone) {
   const action = form.getAttribute("action");
-  const [url, task] = [pathOf(action, "events"), pathOf(action, "tasks")];
+  const url = pathOf(action, "events");
   const scope = body.get("scope") ?? "all";
   switch (form.dataset.change) {
     case "save":
       return { ...saving(url, body, events, zone), canUndo: true };
     case "delete":
       return { text: tr("Event deleted"), effects: deletionOf(url, scope, events), canUndo: true };
-    case "answer": {
-      const state = body.get("answer") === "DECLINED" ? "declined" : "";
-      return { text: tr("Answer sent"), effects: within(url, scope, events).map((event) => [event.url, event, { ...event, state }]) };
-    }
-    case "save-task":
-      return { text: tr("Task saved"), effects: [[task, { title: JSON.parse(body.get("opened")).title }, { title: body.get("title") }]], canUndo: true };
-    case "delete-task":
-      return { text: tr("Task deleted"), effects: [[task, {}, null]], canUndo: true };
+    case "answer":
+      return answering(url, scope, events, body.get("answer"));
     default:
       return { text: tr("Saving…") };
   }

@@ -1,4 +1,4 @@
-// An event, a task or a form as a page of its own.
+// An event or a form as a page of its own.
 
 import { enhance, leaveResult } from "./forms.js";
 
@@ -19,9 +19,11 @@ function show(content) {
   });
 }
 
-show(document.querySelector("[data-panel]"));
-// What is copied from the address bar should work for others, too.
-const link = document.querySelector("[data-copy-link]");
-if (link) {
-  history.replaceState(null, "", link.href);
+export function showAsPage(content) {
+  show(content);
+  // What is copied from the address bar should work for others, too.
+  const link = content.querySelector("[data-copy-link]");
+  if (link) {
+    history.replaceState(null, "", link.href);
+  }
 }

@@ -1,25 +1,25 @@
 // The details and the form of an event, in the dialog of the calendar or as a page. Forms are sent without leaving the page, so
 // nothing that was typed is lost if the server cannot be reached.
 
+import { Drafts } from "../core/drafts.js";
 import { fetchWatched, repeating, RequestFailed } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { isPlainClick, parsePage } from "../core/navigation.js";
+import { showNotice } from "../core/notice.js";
 import { keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
 
-const RESULT = "calendar-result";
+const results = new Drafts("calendar-result", { isPerTab: true });
 const prepared = new WeakSet();
 
 /** Return what an event's own page has left for the calendar to tell, or null. */
 export function takeResult() {
-  const result = JSON.parse(sessionStorage.getItem(RESULT));
-  sessionStorage.removeItem(RESULT);
+  const result = results.read();
+  results.remove();
   return result;
 }
 
-export function leaveResult(result) {
-  sessionStorage.setItem(RESULT, JSON.stringify(result));
-}
+export const leaveResult = (result) => results.save("", result);
 
 function showProblem(content, text) {
   const problem = Object.assign(document.createElement("p"), { className: "problem", role: "alert", textContent: text });
@@ -61,14 +61,14 @@ async function copyLink(event) {
   if (link && navigator.clipboard && isPlainClick(event)) {
     event.preventDefault();
     await navigator.clipboard.writeText(link.href);
-    link.nextElementSibling.textContent = tr("Link copied");
+    showNotice(tr("Link copied"));
   }
 }
 
 function prepare(content, url, onSubmit) {
-  const edited = content.querySelector("[data-event-form], [data-task-form]");
+  const edited = content.querySelector("[data-event-form]");
   const draft = edited && keepDraft(edited, url);
-  if (edited?.matches("[data-event-form]")) {
+  if (edited) {
     assist(edited, (text) => showProblem(content, text));
   }
   content.addEventListener("click", copyLink);

@@ -50,7 +50,7 @@ function forLibrary(event) {
     allDay,
     startEditable: canMove,
     durationEditable: canMove,
-    classNames: [shape, event.state].filter(Boolean),
+    classNames: [shape, ...event.state.split(" ")].filter(Boolean),
     styles: [`--color:${event.color}`],
     extendedProps: event,
   };
@@ -99,7 +99,7 @@ export class Grid {
   #revealed = new Set(); // the ids of new events that were scrolled into view
   #focused = ""; // the id of the event that gets the focus when it is drawn again
 
-  /** `actions`: open, edit and remove(event), create(times), move(event, times), announce(text), titled(text) and rested(). */
+  /** `actions`: open, edit and remove(event), create(times), move(event, times), showMenu(element), announce and titled(text), rested(). */
   constructor(root, actions) {
     this.#root = root;
     this.#actions = actions;
@@ -111,7 +111,7 @@ export class Grid {
     addEventListener("pointerdown", () => (this.#focused = ""));
     addEventListener("pointercancel", () => this.#rest());
     addEventListener("focusin", ({ target }) => {
-      if (!target.closest?.("dialog")) {
+      if (!target.closest?.("dialog, .menu")) {
         this.#focused = target.closest?.(".ec-event")?.querySelector("[data-event]")?.dataset.event ?? "";
       }
     });
@@ -120,6 +120,11 @@ export class Grid {
   /** Whether the user is moving an event, which new data would take away. */
   get isBusy() {
     return this.#isDragging || this.#nudged !== null;
+  }
+
+  /** Whether a pointer is moving an event or selecting a time. */
+  get isHeld() {
+    return this.#isDragging || Boolean(this.#root.querySelector(".ec-preview"));
   }
 
   /** `offset` is that of the reader's zone from UTC now, such as +01:00. Without a grid for `view`, nothing is shown. */
@@ -179,7 +184,11 @@ export class Grid {
   }
 
   #options() {
-    const moved = ({ event }) => {
+    const moved = ({ event, delta, jsEvent }) => {
+      // A long press picks an event up, so its menu waits until the finger leaves it at the same place.
+      if (jsEvent.pointerType === "touch" && delta && !delta.days && !delta.seconds) {
+        setTimeout(() => this.#actions.showMenu(this.#root.querySelector(`[data-event="${event.id}"]`).parentElement));
+      }
       this.#drawnEvents = "";
       this.#actions.move(event.extendedProps, { start: clockOf(event.start), end: clockOf(event.end) });
     };
@@ -202,8 +211,8 @@ export class Grid {
       selectable: true,
       views: {
         dayGridMonth: { displayEventEnd: false, dayHeaderFormat: { weekday: "short" }, titleFormat: { year: "numeric", month: "long" } },
-        timeGridWeek: { ...columns, titleFormat: { year: "numeric", month: "short", day: "numeric" } },
-        timeGridDay: { ...columns, titleFormat: { year: "numeric", month: "long", day: "numeric" } },
+        timeGridWeek: { ...columns, titleFormat: { year: "numeric", month: "short", ...(!narrow.matches && { day: "numeric" }) } },
+        timeGridDay: { ...columns, titleFormat: { year: "numeric", month: narrow.matches ? "short" : "long", day: "numeric" } },
       },
       moreLinkContent: ({ num }) => (narrow.matches ? `+${num}` : trn("{count} more", "{count} more", num)),
       eventContent,

@@ -1,4 +1,4 @@
-// The dialog of the calendar, with the details or the form of an event or a task.
+// The dialog of the calendar, with the details or the form of an event.
 
 import { tr } from "../core/i18n.js";
 import { holdPage } from "../core/leaving.js";
@@ -19,7 +19,7 @@ export class Panel {
     dialog.addEventListener("close", () => actions.closed());
     addEventListener("popstate", () => dialog.close());
     dialog.addEventListener("click", (event) => {
-      const isBeside = event.target === dialog && !dialog.querySelector("[data-event-form], [data-task-form]");
+      const isBeside = event.target === dialog && !dialog.querySelector("[data-event-form]");
       if (isBeside || event.target.closest("a[data-close]")) {
         event.preventDefault();
         dialog.close();
@@ -161,7 +161,7 @@ export class Panel {
       }
       await this.#actions.submit(submission);
       const again = submission.again();
-      if (again && submission.form.matches("[data-event-form], [data-task-form]")) {
+      if (again && submission.form.matches("[data-event-form]")) {
         await this.#whenClosed();
         this.#show(again, url);
       }

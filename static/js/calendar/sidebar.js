@@ -1,0 +1,39 @@
+// The sidebar of all pages of the calendar: the choice of a day, and of the calendars that are shown.
+
+import { postForm } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { changes, expected, perform } from "./changes.js";
+import { SmallMonth } from "./small-month.js";
+
+export const sidebar = /** @type {HTMLElement} */ (document.getElementById("calendars"));
+
+/** @param {HTMLInputElement} box */
+const calendarOf = (box) => box.form?.getAttribute("action")?.replace(/\/visibility$/, "");
+
+/** @param {HTMLInputElement} box */
+function setShown(box) {
+  const isShown = box.checked;
+  perform({
+    effects: [[calendarOf(box), { isShown: !isShown }, { isShown }]],
+    send: () => postForm(box.form?.action, new URLSearchParams({ is_shown: isShown ? "on" : "" })),
+    text: isShown ? tr("Calendar shown") : tr("Calendar hidden"),
+  });
+}
+
+export function drawCalendars() {
+  for (const box of /** @type {NodeListOf<HTMLInputElement>} */ (sidebar.querySelectorAll("[data-color]"))) {
+    box.style.setProperty("--color", box.dataset.color ?? "");
+    box.checked = expected.get(calendarOf(box))?.isShown ?? box.defaultChecked;
+  }
+}
+
+/** Return the small month. @param {(day: string) => void} goTo */
+export function connectSidebar(goTo) {
+  drawCalendars();
+  changes.addEventListener("expected", drawCalendars);
+  sidebar.addEventListener("change", ({ target }) => target instanceof HTMLInputElement && target.dataset.color && setShown(target));
+  return new SmallMonth(document.getElementById("small-month"), (/** @type {string} */ day) => {
+    /** @type {HTMLElement | null} */ (sidebar.closest(":popover-open"))?.hidePopover();
+    goTo(day);
+  });
+}
