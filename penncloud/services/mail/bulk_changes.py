@@ -1,4 +1,4 @@
-"""Changes of many messages: moving, marking or deleting a selection, a folder, or the results of a search.
+"""Changes of many messages: moving, marking, labelling or deleting a selection, folder, view or search.
 
 A change runs in steps of some messages. After each call of `run`, the returned `BulkChange` tells how far it
 is; call `run` again with it to continue, on any server. Repeating a step does no harm. Changes that are not
@@ -20,16 +20,22 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.scheduling.long_work import Pace
+from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.conversations.members import thread_uids, threads_of
+from penncloud.services.mail.label_deletion import DeletedLabel
 from penncloud.services.mail.mailbox.cells import FLAGGED, MAILBOX_ROWS, MAX_UID, SEEN, UNDO
-from penncloud.services.mail.mailbox.folders import DRAFTS, SENT, TRASH, NoSuchFolder
-from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.folders import DRAFTS, MAX_FOLDERS, SENT, TRASH, NoSuchFolder
+from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.labels import find_label
+from penncloud.services.mail.mailbox.listings import read_listings
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.services.mail.mailbox.marks import marked
+from penncloud.services.mail.mailbox.uid_arrays import within
+from penncloud.services.mail.mailbox.views import folders_of, label_view, uids_in
 from penncloud.services.mail.search.query import Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sharing.exchange import Exchange, MailFolder
@@ -52,6 +58,11 @@ MARKS: Final[Mapping[str, tuple[str, bool]]] = {
 MARKS_OF_ONE: Final = frozenset({"unread", "starred"})
 
 Uid = Annotated[int, msgspec.Meta(ge=0, le=MAX_UID)]
+# Folders, each with the last UID that counts.
+FolderEnds = Annotated[
+    list[tuple[Annotated[str, msgspec.Meta(max_length=200)], Uid]],
+    msgspec.Meta(max_length=MAX_FOLDERS),
+]
 _Thread = Annotated[str, msgspec.Meta(max_length=100)]
 
 
@@ -72,15 +83,32 @@ def select_found(search: PageSearch, before: Document) -> Mapping[str, object]:
     return {"query": _SEE_SEARCH, "search": msgspec.to_builtins(search), "before": before}
 
 
+def select_view(view: str, folders: Sequence[FolderStatus]) -> Mapping[str, object]:
+    """Return the fields of a `BulkChange` that applies to a view, without messages that arrive later."""
+    ends = [(each.folder.id, each.last_uid) for each in folders_of(view, folders)]
+    return {"query": _SEE_SEARCH, "view": view, "folders": ends}
+
+
 class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     """A change and its progress.
 
     It applies to `messages`, to those in `folder` up to `last_uid`, or to those that match `search` or else
     `query` and are older than `before`. With `conversations`, each of `messages` stands for the messages of
     its thread in its folder, up to that UID. So a reply that the user has not seen is left alone.
+    With a `view`, it applies to its messages in `folders`. "delete-label" finds its messages itself.
     """
 
-    action: Literal["move", "delete", "read", "unread", "starred", "unstarred"]
+    action: Literal[
+        "move",
+        "delete",
+        "read",
+        "unread",
+        "starred",
+        "unstarred",
+        "label",
+        "unlabel",
+        "delete-label",
+    ]
     target: str = ""  # folder of "move", or OWNER/FOLDER in another mailbox
     messages: Annotated[list[tuple[str, Uid]], msgspec.Meta(max_length=MAX_SELECTED)] = []
     conversations: Uid | None = None
@@ -89,6 +117,9 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     query: Annotated[str, msgspec.Meta(max_length=MAX_CHARS)] = ""
     search: PageSearch | None = None
     before: Document | None = None
+    view: Annotated[str, msgspec.Meta(max_length=1000)] = ""
+    folders: FolderEnds = []
+    label: str = ""  # the keyword, for the last three actions
     is_undo: bool = False  # reverses the change with this id
     # Set by `start`
     id: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{0,32}$")] = ""
@@ -97,11 +128,18 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     total: int = 0  # messages, or 0 if they are not counted
     # Folder and id of the `conversations`. They take the place of `messages` if they have too many.
     threads: Annotated[list[tuple[str, _Thread]], msgspec.Meta(max_length=MAX_SELECTED)] = []
+    deleted: DeletedLabel | None = None
     # Progress
     done: int = 0  # messages
     next_thread: int = 0
     next_uid: Annotated[int, msgspec.Meta(ge=0, le=MAX_UID + 1)] = 0
     is_complete: bool = False
+
+    def __post_init__(self) -> None:
+        # Browsers return changes that have begun, so `start` cannot check this.
+        keywords = {self.label, self.deleted.label.keyword if self.deleted else self.label}
+        if keywords != (label_keywords([self.label]) if "label" in self.action else {""}):
+            raise ValueError("the action and the label do not fit")
 
 
 class _Stored(msgspec.Struct, frozen=True):
@@ -113,6 +151,11 @@ class _Stored(msgspec.Struct, frozen=True):
 
 _UNFINISHED: Final = MAILBOX_ROWS.columns(
     "bulk/ID", json_of(_Stored), "an unfinished change of many messages"
+)
+_UNFINISHED_LABELLING: Final = MAILBOX_ROWS.columns(
+    "bulk-labels/ID",
+    json_of(_Stored),
+    "the same with a label or view, which servers of 0.5 cannot read",
 )
 
 
@@ -140,8 +183,18 @@ class BulkChanges:
         self._row = mailbox.row
 
     async def start(self, change: BulkChange) -> BulkChange:
-        """Return a new change with an id. Raises NoSuchFolder."""
-        folders = {each.folder.id: each for each in await self._mailbox.folders()}
+        """Return a new change with an id. Raises NoSuchFolder, BadLabel."""
+        overview = await self._mailbox.overview()
+        folders = {each.folder.id: each for each in overview.folders}
+        label = find_label(overview.labels, change.label) if change.label else None
+        if label and change.action == "delete-label":
+            change = BulkChange(
+                change.action,
+                label=label.keyword,
+                view=label_view(label.keyword),
+                folders=[(name, MAX_UID) for name, each in folders.items() if each.messages],
+                deleted=await DeletedLabel.read(self._mailbox, label),
+            )
         target = self._folder(change, change.target)
         others = (
             {x.folder.id: x for x in await target.mailbox.folders()} if self._other else folders
@@ -194,6 +247,8 @@ class BulkChanges:
         """
         if change.is_complete:
             return change
+        if change.deleted and change.is_undo:
+            await change.deleted.restore(self._mailbox)
         clock = self._environment.reactor
         end_s = clock.seconds() + seconds
         pace = Pace(self._environment, free_steps=1)
@@ -206,6 +261,8 @@ class BulkChanges:
                 break
         else:
             change = replace(change, done=await self._count(change), is_complete=True)
+            if change.deleted and not change.is_undo:
+                await change.deleted.remove(self._mailbox)
         if not change.messages and self._other is None:
             await self._store(change)
         return change
@@ -223,7 +280,7 @@ class BulkChanges:
         return sum(each is not None and each[0] == change.id for each in moved)
 
     async def _store(self, change: BulkChange) -> None:
-        column = _UNFINISHED[change.id]
+        column = (_UNFINISHED_LABELLING if change.label or change.view else _UNFINISHED)[change.id]
         if change.is_complete:
             await self._row.even_if_closed.delete(column)
         else:
@@ -233,7 +290,8 @@ class BulkChanges:
     async def complete_abandoned(self) -> bool:
         """Complete the changes that no browser continues. Return whether there are others."""
         has_others = False
-        async for each in self._row.scan(_UNFINISHED):
+        kinds = (_UNFINISHED, _UNFINISHED_LABELLING)
+        async for each in (found for kind in kinds async for found in self._row.scan(kind)):
             stored = each.value
             change = stored.change
             if stored.time >= self._environment.now() - _ABANDONED_S:
@@ -267,7 +325,7 @@ class BulkChanges:
         elif change.action == "delete":
             found = await self._mailbox.editor.delete(folder_id, uids)
         else:
-            flag, is_set = MARKS[change.action]
+            flag, is_set = MARKS.get(change.action, (change.label, change.action == "label"))
             changed = frozenset({flag})
 
             def new_flags(old: frozenset[str]) -> frozenset[str]:
@@ -284,6 +342,8 @@ class BulkChanges:
             return self._undo_move(change) if change.action == "move" else self._undo_mark(change)
         if change.messages:
             return self._change_selected(change)
+        if change.view:
+            return self._change_view(change)
         if change.threads:
             return self._change_threads(change)
         return self._change_folder(change) if change.folder else self._change_found(change)
@@ -315,6 +375,24 @@ class BulkChanges:
             parts = [(change.folder, uids, change.target)]
             change = replace(_advance(change, parts), next_uid=uids[-1] + 1)
             yield parts, change
+
+    async def _change_view(self, change: BulkChange) -> AsyncIterator[_Step]:
+        statuses = {each.folder.id: each for each in await self._mailbox.folders()}
+        while change.folders:
+            folder_id, last_uid = change.folders[0]
+            if status := statuses.get(folder_id):
+                listing = (await read_listings(self._mailbox, [status]))[folder_id]
+                found = await uids_in(
+                    self._environment, change.view, listing, with_deleted=bool(change.deleted)
+                )
+                for uids in chunks(
+                    within(found, [(change.next_uid, last_uid)]), _MESSAGES_PER_STEP
+                ):
+                    parts = _parts(change, ((folder_id, uid) for uid in uids))
+                    change = replace(_advance(change, parts), next_uid=uids[-1] + 1)
+                    yield parts, change
+            change = replace(change, folders=change.folders[1:], next_uid=0)
+            yield (), change
 
     async def _change_found(self, change: BulkChange) -> AsyncIterator[_Step]:
         search = change.search or PageSearch(

@@ -120,6 +120,7 @@ class MailTransfer:
         # The deletion of the leaver has to find the cells in the heir's row.
         await self._leaver.row.even_if_closed.mark(HEIRS[self._heir.name])
         root = await self._root()
+        await self._heir.label_list.include(await self._leaver.labels())
         for folder in folders:
             while await self._continue(folder, root):
                 pass

@@ -21,6 +21,8 @@ from penncloud.services.mail.imports.folder_names import creatable_name
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.mailbox.folders import SEPARATOR, TRASH, BadFolder, Folder, same_name
+from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
@@ -89,6 +91,9 @@ class MailRestore:
             date=entry.first_date or entry.date,
             delivered_to={owner: entry.delivered_to},
         )
+        if label_keywords(flags):
+            labels = labels_among(await self._saved.mailbox(owner).labels(), flags)
+            await self._delivery.mailbox(owner).label_list.include(labels)
         await self._delivery.mailbox(owner).additions.add_imported(target, [new_entry])
         await writer.settle()
 

@@ -47,12 +47,15 @@ from penncloud.services.mail.mailbox.cells import (
     position_of,
 )
 from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 
 NEWEST_MEMBERS: Final = 6
 # Messages of a part among which copies are recognized.
 _MAX_CHECKSUMS: Final = 100
+# Labels of a part's older messages that its row shows.
+_MAX_LABELS: Final = 20
 # Operations of a step, and the most that a message needs if it is added or removed, and if it is marked.
 _OPERATIONS: Final = 250
 _PER_MOVED: Final = 5
@@ -81,10 +84,11 @@ class Member(NamedTuple):
         return position_of(self.date_ms, self.uid)
 
 
-class Part(msgspec.Struct, array_like=True):
+class Part(msgspec.Struct, array_like=True, omit_defaults=True):
     """The messages of a conversation in one folder. `newest` begins with the latest one.
 
     `checksums` has `Member.body` and the `fingerprint` of the last messages, by UID. Servers of 0.5 drop it.
+    They also drop `labels`, which has the UIDs of the last messages with each keyword.
     """
 
     messages: int = 0
@@ -93,9 +97,16 @@ class Part(msgspec.Struct, array_like=True):
     with_attachments: int = 0
     newest: list[Member] = []
     checksums: dict[int, tuple[int, int]] = {}
+    labels: dict[str, list[int]] = {}
+
+    def set_labels(self, uid: int, keywords: Sequence[str]) -> None:
+        found = {name: [x for x in uids if x != uid] for name, uids in self.labels.items()}
+        for each in keywords:
+            found[each] = [*found.get(each, ()), uid][-_MAX_CHECKSUMS:]
+        self.labels = dict([each for each in found.items() if each[1]][:_MAX_LABELS])
 
 
-class _Indexed(msgspec.Struct, frozen=True, array_like=True):
+class _Indexed(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """A message's share of its `Part`. It is stored because the log has only the UID of a removed one."""
 
     thread: str
@@ -104,6 +115,7 @@ class _Indexed(msgspec.Struct, frozen=True, array_like=True):
     is_starred: bool
     has_attachments: bool
     fingerprint: int = 0
+    labels: list[str] = []
 
     @staticmethod
     def of(uid: int, flags: frozenset[str], entry: Entry) -> _Indexed:
@@ -116,6 +128,7 @@ class _Indexed(msgspec.Struct, frozen=True, array_like=True):
             FLAGGED in flags,
             entry.has_attachments,
             fingerprint(entry),
+            sorted(label_keywords(flags))[:_MAX_LABELS] if flags else [],
         )
 
 
@@ -404,6 +417,8 @@ class ConversationIndex:
             part.unread += sign * each.is_unread
             part.starred += sign * each.is_starred
             part.with_attachments += sign * each.has_attachments
+            if each.labels or part.labels:
+                part.set_labels(each.member.uid, each.labels if sign > 0 else ())
             if sign > 0:
                 part.checksums[each.member.uid] = each.member.body, each.fingerprint
             else:

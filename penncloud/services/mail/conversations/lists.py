@@ -66,10 +66,11 @@ class NotGroupedYet(PennCloudError):
 
 @frozen(cache_hash=True)
 class Conversation:
-    """A row of a list. `newest`, `unread`, `is_starred` and `has_attachments` concern its folder.
+    """A row of a list. `newest`, `unread`, `is_starred`, `has_attachments` and `flags` concern its folder.
 
     `messages` and `participants` include other folders, such as Sent. `participants` has the newest message
-    of each of the last senders, in the order of their dates.
+    of each of the last senders, in the order of their dates. `flags` are those of `newest`, with the
+    labels of the others.
     """
 
     newest: MailboxMessage
@@ -78,6 +79,7 @@ class Conversation:
     is_starred: bool
     has_attachments: bool
     participants: tuple[MailboxMessage, ...]
+    flags: frozenset[str] = frozenset()
 
     @cached_property
     def memory_bytes(self) -> int:
@@ -287,4 +289,5 @@ def _conversation(
         is_starred=own.starred > 0,
         has_attachments=own.with_attachments > 0,
         participants=tuple(filter(None, participants)) or (newest,),
+        flags=newest.flags.union(own.labels) if own.labels else newest.flags,
     )

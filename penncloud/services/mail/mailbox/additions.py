@@ -22,6 +22,7 @@ from penncloud.services.mail.mailbox.cells import (
     change_counters,
 )
 from penncloud.services.mail.mailbox.folder_list import FolderList
+from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.references import References
 from penncloud.services.mail.mailbox.row import LATER, MailboxRow
 from penncloud.services.mail.mailbox.threads import Threads, new_thread
@@ -186,6 +187,9 @@ class Additions:
         if waking:
             with suppress(Unavailable, StorageFailed):  # The upkeep requests it, too.
                 await self._row.jobs.schedule(LATER, self._row.owner)
+        # The labels of filters exist already.
+        if given := [flag for _, x in new_entries if not x.is_filtered for flag in x.flags]:
+            await LabelList(self._row).adopt(given)
         return result.sums[: len(new_entries)]
 
     def operations(

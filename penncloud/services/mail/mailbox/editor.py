@@ -38,6 +38,7 @@ from penncloud.services.mail.mailbox.cells import (
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS, FolderList
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.former_places import forget_places, leave_place
+from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.marks import (
     TRAINING,
     TRAINING_JOB,
@@ -130,12 +131,20 @@ class Editor:
         """
         changed: list[MessageFlags] = []
         refused: list[int] = []
+        added: set[str] = set()
+
+        def noting_added(old: frozenset[str]) -> frozenset[str]:
+            new = change(old)
+            added.update(new - old)
+            return new
+
         async for batch in self._row.batches(uids, FLAGS_PER_MUTATION):
             batch_changed, batch_refused = await self._change_flags(
-                folder_id, batch, change, unchanged_since, operation
+                folder_id, batch, noting_added, unchanged_since, operation
             )
             changed += batch_changed
             refused += batch_refused
+        await LabelList(self._row).adopt(added)
         return changed, refused
 
     @retry_on_conflict

@@ -57,6 +57,7 @@ from penncloud.services.mail.mailbox.folders import (
     find_folder,
     purpose_of,
 )
+from penncloud.services.mail.mailbox.labels import LABELS, Label, LabelList
 from penncloud.services.mail.mailbox.references import References, mailbox_reference
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.subscriptions import Subscriptions
@@ -113,6 +114,7 @@ class Overview:
     has_reading_pane: bool
     shows_conversations: bool
     groups: Sequence[str]
+    labels: Sequence[Label] = ()
 
 
 @frozen(cache_hash=True)
@@ -224,6 +226,10 @@ class Mailbox(Generic[Checked]):
         return FolderList(self.row)
 
     @property
+    def label_list(self: Mailbox[Edit]) -> LabelList:
+        return LabelList(self.row)
+
+    @property
     def references(self: Mailbox[Edit]) -> References:
         return References(self.row, self.bodies)
 
@@ -266,10 +272,11 @@ class Mailbox(Generic[Checked]):
             has_reading_pane=not loaded[READING_PANE],
             shows_conversations=not loaded[CONVERSATIONS],
             groups=loaded.within(SHARED).keys(),
+            labels=loaded[LABELS].value or (),
         )
 
     async def inbox_overview(self) -> Overview:
-        """Like `overview`, but the other folders may be left out, so that their number costs little."""
+        """Like `overview`, but labels and other folders may be left out, so that they cost little."""
         counters = counters_of(INBOX)
         loaded = await self.row.load(
             [FOLDERS, READING_PANE, CONVERSATIONS, *counters], [SHARED.first(PAGE_CELLS)]
@@ -284,6 +291,9 @@ class Mailbox(Generic[Checked]):
             shows_conversations=not loaded[CONVERSATIONS],
             groups=groups.keys(),
         )
+
+    async def labels(self) -> Sequence[Label]:
+        return await self.row.get(LABELS) or ()
 
     async def folder(self, folder_id: str) -> FolderStatus:
         """Raises NoSuchFolder."""

@@ -44,9 +44,10 @@ TRAINING: Final = MAILBOX_ROWS.columns(
 
 def marked(flags: frozenset[str], flag: str, *, is_set: bool) -> frozenset[str]:
     """Return flags with or without one. A message that is marked as unread is restored, too."""
+    spellings = {each for each in flags if each.lower() == flag.lower()}
     if is_set:
-        return flags | {flag}
-    return flags - ({SEEN, DELETED} if flag == SEEN else {flag})
+        return flags | (spellings or {flag})
+    return flags - ({SEEN, DELETED} if flag == SEEN else spellings)
 
 
 def judges(source: str, target: str) -> bool:

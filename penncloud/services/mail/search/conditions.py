@@ -5,7 +5,7 @@ A condition is evaluated with what is known about a message so far. The result i
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from typing import Any, Final, Literal
 
 from attrs import define, frozen
@@ -50,9 +50,13 @@ class Limit:
 
 @frozen
 class InFolder:
-    """The message or a copy of it is in the folder with this name, or below it."""
+    """The message or a copy of it is in the folder with this name, or below it.
+
+    With `or_label`, the name can also be that of a label, see `with_labels`.
+    """
 
     name: str
+    or_label: bool = False
 
 
 @frozen
@@ -108,6 +112,18 @@ def simple_conditions(
                 yield from simple_conditions(each, is_met=is_met)
         case _:
             yield condition, is_met
+
+
+def with_labels(condition: Condition, resolve: Callable[[str], Condition]) -> Condition:
+    """Return a condition in which `resolve` has replaced each name that can mean a label."""
+    match condition:
+        case Not(inner):
+            return Not(with_labels(inner, resolve))
+        case AllOf(conditions) | AnyOf(conditions):
+            return type(condition)(tuple(with_labels(each, resolve) for each in conditions))
+        case InFolder(name, or_label=True):
+            return resolve(name)
+    return condition
 
 
 def required(condition: Condition) -> Iterator[Condition]:

@@ -37,6 +37,7 @@ from penncloud.services.base.text_index.segments import (
     new_segment_id,
 )
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MESSAGES, Entry
+from penncloud.services.mail.mailbox.labels import Label
 from penncloud.services.mail.mailbox.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
@@ -101,6 +102,7 @@ class Snapshot:
     version: int
     state: IndexState
     folders: Sequence[FolderStatus]
+    labels: Sequence[Label]
 
     @property
     def is_complete(self) -> bool:
@@ -134,7 +136,9 @@ class MailIndex:
             raise Conflict(0, None)
 
     async def snapshot(self) -> Snapshot:
-        return Snapshot(*await self.read_state(), await self._mailbox.folders())
+        version, state = await self.read_state()
+        overview = await self._mailbox.overview()
+        return Snapshot(version, state, overview.folders, overview.labels)
 
     async def progress(self, state: IndexState, folder_id: str) -> Progress:
         """Return which messages of a folder are in the index. Raises NoSuchFolder."""

@@ -280,7 +280,7 @@ class _Parser:
         """Return the condition for an operator that does not look for words. Raises BadQuery, BadDate."""
         folded, now_s = fold(value), self._circumstances.now
         if operator in _FOLDERS:
-            return InFolder(value)
+            return InFolder(value, or_label=operator == "label")
         if operator in _SIZES:
             return _size_limit(operator, folded)
         if operator in _AGES:

@@ -31,13 +31,15 @@ from penncloud.services.base.text_index.segments import (
     only,
 )
 from penncloud.services.formats.folding import fold
-from penncloud.services.mail.mailbox.cells import ANSWERED, DELETED, FLAGGED, Entry
+from penncloud.services.mail.mailbox.cells import ANSWERED, Entry
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox.listings import read_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage
-from penncloud.services.mail.mailbox.uid_arrays import contains, difference
+from penncloud.services.mail.mailbox.uid_arrays import contains
+from penncloud.services.mail.mailbox.views import label_view, uids_in
 from penncloud.services.mail.search.conditions import (
+    AnyOf,
     Condition,
     Contains,
     Everything,
@@ -52,6 +54,7 @@ from penncloud.services.mail.search.conditions import (
     lookup_of,
     required,
     simple_conditions,
+    with_labels,
 )
 from penncloud.services.mail.search.index import MailIndex, Snapshot, document_of, in_batches
 from penncloud.services.mail.search.places import find_places
@@ -129,8 +132,9 @@ class MailSearch:
         """Raises Conflict if segments were merged meanwhile."""
         state, folders = known.state, known.folders
         flags: Mapping[str, _FolderFlags] = {}
-        if any(isinstance(each, InState) for each, _ in simple_conditions(condition)):
-            flags = await _read_flags(self._mailbox, folders)
+        condition = with_labels(condition, partial(_label_or_folder, known))
+        if states := {x.state for x, _ in simple_conditions(condition) if isinstance(x, InState)}:
+            flags = await _read_flags(self._mailbox, folders, states)
         selection = _select(condition, folders, flags)
         page = _Page(condition, selection, limit)
         batch: list[_Candidate] = []
@@ -409,6 +413,21 @@ def _select(
     return _Selection(searched, preferred, named, flags)
 
 
+def _label_or_folder(known: Snapshot, name: str) -> Condition:
+    """Return the condition for `label:name`. Imports make folders of Gmail's labels, so both count."""
+    found: list[Condition] = [
+        InState(label_view(each.keyword))
+        for each in known.labels
+        if each.is_named(name) or _label(each.title) == _label(name)
+    ] or [InState(label_view(x.keyword)) for x in known.labels if x.keyword == name.lower()]
+    with suppress(BadQuery):
+        _named(name, known.folders)
+        found.append(InFolder(name))
+    if not found:
+        raise BadQuery(tr("There is no folder or label “{name}”.", name=name))
+    return found[0] if len(found) == 1 else AnyOf(tuple(found))
+
+
 def _named(name: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
     """Return the folders for `in:name` and those below them. Raises BadQuery."""
     wanted = _label(name)
@@ -441,16 +460,15 @@ def _label(name: str) -> str:
 
 
 async def _read_flags(
-    mailbox: Mailbox[Read], folders: Sequence[FolderStatus]
+    mailbox: Mailbox[Read], folders: Sequence[FolderStatus], states: Collection[str]
 ) -> Mapping[str, _FolderFlags]:
-    """Return the UIDs of the unread, starred and answered messages by folder, for `is:`."""
+    """Return the UIDs in some states by folder. A state is "answered" or the id of a view."""
     return {
         folder_id: {
-            "unread": await difference(
-                mailbox.environment, listing.unread, listing.with_flag(DELETED)
-            ),
-            "starred": listing.with_flag(FLAGGED),
-            "answered": listing.with_flag(ANSWERED),
+            state: listing.with_flag(ANSWERED)
+            if state == "answered"
+            else await uids_in(mailbox.environment, state, listing, with_deleted=state != "unread")
+            for state in states
         }
         for folder_id, listing in (await read_listings(mailbox, folders)).items()
     }

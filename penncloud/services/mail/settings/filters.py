@@ -17,6 +17,7 @@ HeaderField = Literal["from", "to", "cc", "to_or_cc", "subject", "list"]
 Field = Literal[HeaderField, "delivered_to"]
 Test = Literal["contains", "does_not_contain", "is", "ends_with"]
 
+MAX_FILTER_LABELS: Final = 10
 # Addresses of one header field that conditions see.
 _MAX_ADDRESSES: Final = 200
 
@@ -61,6 +62,11 @@ class Filter(msgspec.Struct, frozen=True, omit_defaults=True):
     forward_to: tuple[str, ...] = ()
     continues: bool = False  # later filters also apply
     of_envelope: bool = False
+    labels: tuple[str, ...] = ()  # keywords
+
+    @property
+    def flags(self) -> frozenset[str]:
+        return frozenset(self.labels).union([SEEN] * self.marks_read, [FLAGGED] * self.stars)
 
     @property
     def conditions(self) -> tuple[Condition, ...]:
@@ -87,13 +93,17 @@ def apply_filters(filters: Iterable[Filter], summary: Summary, delivered_to: str
     flags: set[str] = set()
     forward_to: list[str] = []
     for each in filters:
-        if (all if each.needs_all else any)(map(message.meets, each.conditions)):
+        if message.matches(each):
             folder = folder or each.folder
-            flags.update([SEEN] * each.marks_read, [FLAGGED] * each.stars)
+            flags |= each.flags
             forward_to += each.forward_to
             if not each.continues:
                 break
     return Actions(folder, frozenset(flags), tuple(forward_to))
+
+
+def matches(rule: Filter, summary: Summary, delivered_to: str) -> bool:
+    return _Message(summary, delivered_to).matches(rule)
 
 
 class _Message:
@@ -104,7 +114,10 @@ class _Message:
         self._summary = summary
         self._fields: dict[Field, tuple[str, list[str]]] = {}
 
-    def meets(self, condition: Condition) -> bool:
+    def matches(self, rule: Filter) -> bool:
+        return (all if rule.needs_all else any)(map(self._meets, rule.conditions))
+
+    def _meets(self, condition: Condition) -> bool:
         field = condition.compared
         if field not in self._fields:
             whole, parts = self._read(field)

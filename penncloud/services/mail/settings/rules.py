@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 from attrs import frozen
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
@@ -20,8 +20,15 @@ from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.services.mail.addresses.aliases import outside_address
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.mailbox.folders import Folder, same_name
+from penncloud.services.mail.mailbox.labels import BadLabel, Label, labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
-from penncloud.services.mail.settings.filters import Condition, Field, Filter, Test
+from penncloud.services.mail.settings.filters import (
+    MAX_FILTER_LABELS,
+    Condition,
+    Field,
+    Filter,
+    Test,
+)
 from penncloud.services.mail.settings.mail_settings import (
     MAX_CONDITIONS,
     MAX_FILTER_CHARS,
@@ -59,7 +66,8 @@ class MailFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What happens to new messages that meet `all` or `any` of the conditions.
 
     `move_to` is the name of a folder. While that is below the trash, messages stay in the inbox.
-    With `continues`, later filters also apply to these messages.
+    With `continues`, later filters also apply to these messages. `labels` are names; those that do not
+    exist are created.
     """
 
     conditions: Annotated[list[FilterCondition], Meta(min_length=1, max_length=MAX_CONDITIONS)]
@@ -69,9 +77,10 @@ class MailFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     star: bool = False
     forward_to: TypedAddresses = []
     continues: bool = False
+    labels: Annotated[list[str], Meta(max_length=MAX_FILTER_LABELS)] | UnsetType = UNSET
 
     @staticmethod
-    def of(stored: Filter, move_to: str) -> MailFilter:
+    def of(stored: Filter, move_to: str, labels: Sequence[Label]) -> MailFilter:
         return MailFilter(
             [FilterCondition(each.compared, each.text, each.test) for each in stored.conditions],
             "all" if stored.needs_all else "any",
@@ -80,6 +89,7 @@ class MailFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             stored.stars,
             list(stored.forward_to),
             stored.continues,
+            [each.title for each in labels_among(labels, stored.labels)] or UNSET,
         )
 
 
@@ -118,9 +128,12 @@ class Rules:
 
     async def filters(self, mailbox: Mailbox[Read]) -> list[MailFilter]:
         """Return the filters in their order. One whose folder was deleted moves messages to the inbox."""
-        names = {each.id: each.name for each in await self._folders(mailbox)}
+        overview = await mailbox.overview()
+        names = {each.folder.id: each.folder.name for each in overview.folders}
         return [
-            MailFilter.of(each, names.get(each.folder, "INBOX") if each.folder else "")
+            MailFilter.of(
+                each, names.get(each.folder, "INBOX") if each.folder else "", overview.labels
+            )
             for each in (await read_settings(mailbox)).filters
         ]
 
@@ -146,7 +159,7 @@ class Rules:
         await self.change_filters(actor, mailbox, lambda _: filters, requester)
 
     async def build_filter(
-        self, mailbox: Mailbox[Read], given: MailFilter, folder_id: str
+        self, mailbox: Mailbox[Edit], given: MailFilter, folder_id: str
     ) -> Filter:
         """Check a filter that moves messages to this folder, if any, and return it as it is stored."""
         conditions = [
@@ -157,7 +170,11 @@ class Rules:
         if not conditions or not all(0 < len(each.text) <= MAX_FILTER_CHARS for each in conditions):
             raise BadRule(tr("enter a text of up to {limit} characters", limit=MAX_FILTER_CHARS))
         if not (
-            folder_id or given.mark_read or given.star or any(map(str.strip, given.forward_to))
+            folder_id
+            or given.mark_read
+            or given.star
+            or given.labels
+            or any(map(str.strip, given.forward_to))
         ):
             raise BadRule(tr("choose what the filter does, for example a folder"))
         if folder_id and all(each.id != folder_id for each in await self._folders(mailbox)):
@@ -175,6 +192,7 @@ class Rules:
             forward_to=await self._addresses(mailbox.name, given.forward_to),
             continues=given.continues,
             of_envelope=first.of_envelope,
+            labels=await _keywords(mailbox, given.labels or ()),
         )
         if not is_simple_filter(built):
             await self._common.migrations.require_upgrade(tr("parts of this filter"))
@@ -287,6 +305,16 @@ class Rules:
     async def _folders(self, mailbox: Mailbox[Read]) -> list[Folder]:
         statuses = await mailbox.folders()
         return [each.folder for each in statuses if each.folder.is_selectable]
+
+
+async def _keywords(mailbox: Mailbox[Edit], names: Sequence[str]) -> tuple[str, ...]:
+    """Return the keywords of the labels with these names, and create the missing ones."""
+    if len(names) > MAX_FILTER_LABELS:
+        raise BadRule(tr("a filter can add at most {limit} labels", limit=MAX_FILTER_LABELS))
+    try:
+        return tuple(sorted({(await mailbox.label_list.create(each)).keyword for each in names}))
+    except BadLabel as error:
+        raise BadRule(message_of(error)) from error
 
 
 def is_simple_filter(stored: Filter) -> bool:

@@ -21,6 +21,8 @@ from penncloud.services.mail.junk.training import TrainingRequests
 from penncloud.services.mail.mailbox.cells import UNDO, Entry, MessageFlags
 from penncloud.services.mail.mailbox.editor import ENTRIES_PER_MUTATION
 from penncloud.services.mail.mailbox.folders import JUNK
+from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import filed
 from penncloud.services.mail.sharing.teamwork import without_names
@@ -100,6 +102,9 @@ class Exchange:
             flags = known.flags
             if move and move.adapts_flags:
                 flags = filed(flags, source.id, target.id, is_undo=move.operation == UNDO)
+            if label_keywords(flags):
+                labels = labels_among(await source.mailbox.labels(), flags)
+                await target.mailbox.label_list.include(labels)
             try:
                 uid = await self._add(source, replace(known, flags=flags), entry, target, move)
             except NoSuchMessage:

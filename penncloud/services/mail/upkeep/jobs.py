@@ -18,6 +18,7 @@ from penncloud.services.mail.legacy import correct_counters
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, waiting_folders
+from penncloud.services.mail.mailbox.views import keep_up_views
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.upkeep.cleanup import clean_up, request_purge
 
@@ -61,6 +62,7 @@ class MailboxJobs:
             )
         )
         await correct_counters(mailbox)
+        await keep_up_views(mailbox)
         now = mailbox.row.now()
         if has_running_changes:
             return now + UPKEEP.delay_s

@@ -1,0 +1,53 @@
+"""The end of a label, after `bulk_changes` has taken it off the messages, and its return by "Undo"."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.mail.mailbox.labels import Label
+from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.settings.filters import MAX_FILTER_LABELS
+from penncloud.services.mail.settings.mail_settings import (
+    MAX_FILTERS,
+    MailSettings,
+    change_settings,
+    read_settings,
+)
+
+
+class DeletedLabel(msgspec.Struct, frozen=True):
+    """A label, and the positions of the filters that add it."""
+
+    label: Label
+    filters: Annotated[list[int], msgspec.Meta(max_length=MAX_FILTERS)]
+
+    @staticmethod
+    async def read(mailbox: Mailbox[Read], label: Label) -> DeletedLabel:
+        filters = enumerate((await read_settings(mailbox)).filters)
+        return DeletedLabel(label, [at for at, each in filters if label.keyword in each.labels])
+
+    async def remove(self, mailbox: Mailbox[Edit]) -> None:
+        await self._set_filters(mailbox, [])
+        await mailbox.label_list.remove(self.label.keyword)
+
+    async def restore(self, mailbox: Mailbox[Edit]) -> None:
+        await mailbox.label_list.include([self.label])
+        await self._set_filters(mailbox, self.filters)
+
+    async def _set_filters(self, mailbox: Mailbox[Edit], positions: list[int]) -> None:
+        """Let only the filters at these positions add the label."""
+        own = {self.label.keyword}
+
+        def change(old: MailSettings) -> MailSettings:
+            filters = []
+            for at, each in enumerate(old.filters):
+                labels = set(each.labels) | own if at in positions else set(each.labels) - own
+                filters.append(replace(each, labels=tuple(sorted(labels))[:MAX_FILTER_LABELS]))
+            return replace(old, filters=filters)
+
+        if self.filters:
+            await change_settings(mailbox, change)

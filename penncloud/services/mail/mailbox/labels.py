@@ -1,0 +1,173 @@
+"""The labels of a mailbox. Messages have them as IMAP keywords, and one cell has their names and colours.
+
+A label keeps its keyword when it is renamed, so no message changes. Keywords that apps set are adopted.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+import zlib
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from itertools import chain, count
+from typing import Annotated, Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, translate, trc
+from penncloud.services.base.records import json_of
+from penncloud.services.base.rights import Edit
+from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
+from penncloud.services.mail.mailbox.keywords import keyword_for, label_keywords, name_for
+from penncloud.services.mail.mailbox.row import MailboxClosed, MailboxRow
+from penncloud.store.table import Conflict, StorageFailed, StorageFull, Unavailable
+
+MAX_LABELS: Final = 250
+# Keywords of apps leave room for the labels that the user creates.
+MAX_ADOPTED: Final = 200
+MAX_LABEL_CHARS: Final = 60
+COLOURS: Final = 8
+# Imports cut longer keywords. A number may follow.
+_MAX_NEW_KEYWORD_CHARS: Final = 95
+
+# The tags with which Thunderbird begins, and the nearest of our colours.
+_STANDARD: Final = {
+    "$label1": (trc("mail label", "Important"), 4),
+    "$label2": (trc("mail label", "Work"), 5),
+    "$label3": (trc("mail label", "Personal"), 6),
+    "$label4": (trc("mail label", "To Do"), 1),
+    "$label5": (trc("mail label", "Later"), 2),
+}
+
+
+class Label(msgspec.Struct, frozen=True):
+    """`keyword` is in lower case. A standard tag has no `name` until the user gives it one."""
+
+    keyword: str
+    name: Annotated[str, msgspec.Meta(max_length=MAX_LABEL_CHARS)]
+    colour: Annotated[int, msgspec.Meta(ge=0, lt=COLOURS)]
+
+    @property
+    def title(self) -> str:
+        """The name for the present reader."""
+        return self.name or translate(_STANDARD.get(self.keyword, (self.keyword,))[0])
+
+    def is_named(self, name: str) -> bool:
+        english = self.name or str(_STANDARD.get(self.keyword, (self.keyword,))[0])
+        return name.casefold() in (self.title.casefold(), english.casefold())
+
+
+# It is within `OVERVIEW`, so pages need no further read.
+LABELS: Final = MAILBOX_ROWS.column(
+    "folders/labels", json_of(list[Label]), "the keywords, names and colours of the labels"
+)
+
+
+class BadLabel(PennCloudError):
+    """The label does not exist, or cannot be created or renamed. The text tells why."""
+
+
+def find_label(labels: Iterable[Label], keyword: str) -> Label:
+    """Raises BadLabel."""
+    for each in labels:
+        if each.keyword == keyword:
+            return each
+    raise BadLabel(tr("this label does not exist"))
+
+
+def labels_among(labels: Sequence[Label], flags: Iterable[str]) -> tuple[Label, ...]:
+    """Return those of the labels that some flags contain."""
+    keywords = set(map(str.lower, flags))
+    return tuple(each for each in labels if each.keyword in keywords)
+
+
+@frozen
+class LabelList:
+    """Changes the labels of one mailbox, but not its messages."""
+
+    _row: MailboxRow[Edit]
+
+    async def create(self, name: str, colour: int | None = None) -> Label:
+        """Return the label with this name, which is created if there is none. Raises BadLabel."""
+        name = _checked_name(name)
+
+        def add(old: list[Label]) -> list[Label]:
+            if any(each.is_named(name) for each in old):
+                return old
+            if len(old) >= MAX_LABELS:
+                raise BadLabel(tr("a mailbox can have at most {limit} labels", limit=MAX_LABELS))
+            keyword = _unused_keyword(name, old)
+            return [*old, Label(keyword, name, _colour_for(keyword) if colour is None else colour)]
+
+        return next(each for each in await self._update(add) if each.is_named(name))
+
+    async def change(self, keyword: str, name: str, colour: int | None = None) -> None:
+        """Set the name and the colour of a label. Raises BadLabel."""
+        name = _checked_name(name)
+
+        def replace(old: list[Label]) -> list[Label]:
+            label = find_label(old, keyword)
+            is_renamed = name != label.title
+            if is_renamed and any(each.is_named(name) for each in old if each != label):
+                raise BadLabel(tr("the label “{name}” already exists", name=name))
+            new_colour = label.colour if colour is None else colour
+            new = Label(keyword, name if is_renamed else label.name, new_colour)
+            return [new if each == label else each for each in old]
+
+        await self._update(replace)
+
+    async def remove(self, keyword: str) -> None:
+        await self._update(lambda old: [each for each in old if each.keyword != keyword])
+
+    async def include(self, labels: Sequence[Label], limit: int = MAX_LABELS) -> None:
+        """Add those of the labels whose keywords are new, as far as there is room."""
+
+        def add(old: list[Label]) -> list[Label]:
+            known = {each.keyword for each in old}
+            return old + [x for x in labels if x.keyword not in known][: max(0, limit - len(old))]
+
+        if labels:
+            await self._update(add)
+
+    async def adopt(self, flags: Iterable[str]) -> None:
+        """Add labels for the keywords that messages have got. If that fails, the upkeep does it."""
+        if keywords := label_keywords(flags):
+            with suppress(Conflict, MailboxClosed, StorageFailed, StorageFull, Unavailable):
+                known = {each.keyword for each in await self._row.get(LABELS) or ()}
+                new = sorted(keywords - known)[: max(0, MAX_ADOPTED - len(known))]
+                await self.include(list(map(_label_for, new)), MAX_ADOPTED)
+
+    async def _update(self, change: Callable[[list[Label]], list[Label]]) -> list[Label]:
+        def changed(old: list[Label] | None) -> list[Label] | None:
+            new = change(old or []) or None
+            return old if new == old else new
+
+        return await self._row.even_if_closed.update(LABELS, changed, write=self._row.write) or []
+
+
+def _label_for(keyword: str) -> Label:
+    name = "" if keyword in _STANDARD else name_for(keyword)[:MAX_LABEL_CHARS]
+    return Label(keyword, name, _colour_for(keyword))
+
+
+def _colour_for(keyword: str) -> int:
+    if keyword in _STANDARD:
+        return _STANDARD[keyword][1]
+    return 1 + zlib.crc32(keyword.encode()) % (COLOURS - 1)  # 0 is grey.
+
+
+def _checked_name(typed: str) -> str:
+    name = " ".join(unicodedata.normalize("NFC", typed).split())
+    if not 0 < len(name) <= MAX_LABEL_CHARS or {"Cc", "Cs"} & set(map(unicodedata.category, name)):
+        raise BadLabel(tr("the name of a label has 1 to {limit} characters", limit=MAX_LABEL_CHARS))
+    return name
+
+
+def _unused_keyword(name: str, labels: Sequence[Label]) -> str:
+    taken = {each.keyword for each in labels}
+    standard = [each for each in _STANDARD if _label_for(each).is_named(name)]
+    own = keyword_for(name)[:_MAX_NEW_KEYWORD_CHARS]
+    numbered = (f"{own.lstrip('$')}_{number}" for number in count(1))
+    return next(x for x in chain(standard, [own], numbered) if label_keywords([x]) - taken)

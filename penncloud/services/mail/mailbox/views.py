@@ -1,0 +1,237 @@
+"""Views: the starred or unread messages of all folders, or those with a label, the newest first.
+
+The listings tell which UIDs belong to a view, but not their dates. The date of a UID never changes, so it is
+read once and stored with the index. No change of the mailbox has to know of these cells, and a page reads
+only its own messages and those that are new in the view.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final, NamedTuple
+from urllib.parse import unquote
+
+import msgspec
+from attrs import define, frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.records import HEX, TEXT, Column, msgpack_of
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.mail.mailbox.cells import (
+    DELETED,
+    FLAGGED,
+    INDEX_ROWS,
+    date_ms,
+    position_of,
+)
+from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SENT, TRASH, Folder
+from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.labels import MAX_LABELS
+from penncloud.services.mail.mailbox.listings import Listing, read_listings
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage, Overview
+from penncloud.services.mail.mailbox.uid_arrays import Uids, difference, uid_array, union
+from penncloud.store.table import StorageFull
+
+STARRED: Final = "starred"
+UNREAD: Final = "unread"
+_LABEL: Final = "label-"
+
+# Dates that a request reads, and a run of the upkeep for each view.
+MAX_DATED_AT_ONCE: Final = 1000
+_MAX_DATED_BY_UPKEEP: Final = 50_000
+# So few dates are read again instead of being stored.
+_FEW: Final = 20
+# A cell has the UIDs that differ only in these bits.
+_BITS: Final = 13
+_MASK: Final = (1 << _BITS) - 1
+_CELLS_PER_READ: Final = 24
+
+
+class Position(NamedTuple):
+    """Where a message is in a view."""
+
+    date_ms: int
+    uid: int
+    folder: str
+
+
+class _Dates(msgspec.Struct, frozen=True, array_like=True):
+    """`keys` are ascending: the date, followed by the last bits of the UID. `created` is the folder's."""
+
+    created: int
+    keys: list[int]
+
+
+_DATES: Final = INDEX_ROWS.columns(
+    "view/VIEW/FOLDER/UID",
+    msgpack_of(_Dates),
+    "the dates of the starred, unread or labelled messages from this UID on",
+    key=(TEXT, TEXT, HEX),
+)
+
+
+@frozen
+class ViewPage:
+    """`older` is where the next page begins. Unless it `is_complete`, some dates are not known yet."""
+
+    messages: list[MailboxMessage]
+    older: Position | None
+    total: int
+    is_complete: bool
+
+
+@define
+class _Block:
+    """The messages of a view that share a cell. `missing` are the UIDs that `keys` lacks."""
+
+    column: Column[_Dates]
+    folder: Folder
+    first_uid: int
+    missing: Sequence[int]
+    keys: list[int]
+    changes: int = 0
+
+    def take(self, stored: _Dates | None) -> None:
+        if stored is not None and stored.created == self.folder.created:
+            wanted, first = set(self.missing), self.first_uid
+            self.keys = [key for key in stored.keys if first + (key & _MASK) in wanted]
+            self.missing = sorted(wanted.difference([first + (key & _MASK) for key in self.keys]))
+            self.changes = len(stored.keys) - len(self.keys)
+
+    def newest(self, before: Position | None, limit: int) -> list[Position]:
+        end = bisect_left(self.keys, before, key=self._position) if before else len(self.keys)
+        return list(map(self._position, self.keys[max(0, end - limit) : end]))
+
+    def _position(self, key: int) -> Position:
+        return Position(key >> _BITS, self.first_uid + (key & _MASK), self.folder.id)
+
+
+def label_view(keyword: str) -> str:
+    """Return the id of a label's view. It can take the place of a folder's id in an address."""
+    return _LABEL + re.sub(r"[^a-z0-9_$-]", lambda char: "~" + char[0].encode().hex("~"), keyword)
+
+
+def is_view(name: str) -> bool:
+    return name in (STARRED, UNREAD) or name.startswith(_LABEL)
+
+
+def folders_of(view: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
+    """Return the folders whose messages a view shows."""
+    return [
+        each
+        for each in folders
+        if each.messages
+        and not (each.folder.id in (JUNK, TRASH) or each.folder.is_in_trash)
+        and not (view == UNREAD and (each.folder.id in (SENT, DRAFTS) or each.folder.purpose))
+    ]
+
+
+async def uids_in(
+    environment: Environment, view: str, listing: Listing, *, with_deleted: bool = False
+) -> Uids:
+    """Return the UIDs of a folder that belong to a view."""
+    found = {UNREAD: listing.unread, STARRED: listing.with_flag(FLAGGED)}.get(view, uid_array())
+    if view.startswith(_LABEL):
+        keyword = unquote(view.removeprefix(_LABEL).replace("~", "%"))
+        for flag, uids in listing.by_flag.items():
+            if flag.lower() == keyword:
+                found = await union(environment, uids, found)
+    if with_deleted:
+        return found
+    return await difference(environment, found, listing.with_flag(DELETED))
+
+
+async def read_view(
+    mailbox: Mailbox[Read],
+    folders: Sequence[FolderStatus],
+    view: str,
+    *,
+    before: Position | None = None,
+    limit: int = 50,
+) -> ViewPage:
+    """Return the messages of a view that follow a position."""
+    listings = await read_listings(mailbox, folders_of(view, folders))
+    blocks = await _find_blocks(mailbox, view, folders, listings)
+    await _add_dates(mailbox, blocks, MAX_DATED_AT_ONCE)
+    newest: list[Position] = []
+    async for block in paced(mailbox.environment, blocks):
+        newest = sorted(newest + block.newest(before, limit + 1), reverse=True)[: limit + 1]
+    found = await mailbox.listed(
+        [(x.folder, position_of(x.date_ms, x.uid)) for x in newest[:limit]]
+    )
+    return ViewPage(
+        list(found.values()),
+        newest[limit - 1] if newest[limit:] else None,
+        total=sum(len(each.keys) + len(each.missing) for each in blocks),
+        is_complete=not any(each.missing for each in blocks),
+    )
+
+
+async def adopt_keywords(mailbox: Mailbox[Edit], overview: Overview) -> Mapping[str, Listing]:
+    """Add labels for all keywords, also those that servers of 0.5 have stored. Return the listings."""
+    listings = await read_listings(mailbox, overview.folders)
+    keywords = label_keywords({flag for each in listings.values() for flag in each.by_flag})
+    # A label that has been deleted since the overview must not return.
+    await mailbox.label_list.adopt(keywords - {each.keyword for each in overview.labels})
+    return listings
+
+
+async def keep_up_views(mailbox: Mailbox[Edit]) -> None:
+    """Adopt keywords, store the dates of the long views, and delete those that no view needs."""
+    overview = await mailbox.overview()
+    listings = await adopt_keywords(mailbox, overview)
+    used = label_keywords({flag for each in listings.values() for flag in each.by_flag})
+    views = [STARRED, UNREAD, *map(label_view, sorted(used)[:MAX_LABELS])]
+    unused = set(await mailbox.row.index.keys(_DATES))
+    async for view in paced(mailbox.environment, views):
+        blocks = await _find_blocks(mailbox, view, overview.folders, listings)
+        if sum(len(each.missing) for each in blocks) > _FEW:
+            unused -= {(view, each.folder.id, each.first_uid) for each in blocks}
+            await _add_dates(mailbox, blocks, _MAX_DATED_BY_UPKEEP)
+    for key in sorted(unused):
+        await mailbox.row.index.delete(_DATES[key])
+
+
+async def _find_blocks(
+    mailbox: Mailbox[Read],
+    view: str,
+    folders: Sequence[FolderStatus],
+    listings: Mapping[str, Listing],
+) -> list[_Block]:
+    """Return the blocks of a view without their dates, the highest UIDs of each folder first."""
+    blocks = []
+    for folder in (each.folder for each in folders_of(view, folders)):
+        uids = await uids_in(mailbox.environment, view, listings[folder.id])
+        end = len(uids)
+        while end:
+            first = uids[end - 1] & ~_MASK
+            start = bisect_left(uids, first)
+            blocks.append(
+                _Block(_DATES[view, folder.id, first], folder, first, uids[start:end], [])
+            )
+            end = start
+    return blocks
+
+
+async def _add_dates(mailbox: Mailbox[Read], blocks: Sequence[_Block], at_most: int) -> None:
+    """Fill in the stored dates and `at_most` others, and store the result if much has changed."""
+    index = mailbox.row.index
+    for some in chunks(blocks, _CELLS_PER_READ):
+        stored = await index.get_many([each.column for each in some])
+        async for block, dates in paced(mailbox.environment, zip(some, stored, strict=True)):
+            block.take(dates)
+            rest = max(0, len(block.missing) - at_most)
+            block.missing, new = block.missing[:rest], block.missing[rest:]
+            async for known, entry in mailbox.messages(block.folder.id, new):
+                block.keys.append(date_ms(entry.date) << _BITS | known.uid & _MASK)
+            block.keys.sort()
+            block.changes += len(new)
+            at_most -= len(new)
+    if sum(each.changes for each in blocks) > _FEW:
+        with suppress(StorageFull):
+            for some in chunks([each for each in blocks if each.changes], _CELLS_PER_READ):
+                await index.mutate([x.column.put(_Dates(x.folder.created, x.keys)) for x in some])
