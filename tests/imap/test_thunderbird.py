@@ -101,6 +101,7 @@ class RealThunderbirdTests(SynchronousTestCase):
         """Thunderbird lists folders, reads, files, saves a draft, sends, and finds its copy in Sent.
 
         In the mailbox of a group, it answers as the group and takes the question to a folder of the user.
+        Its tags are the labels of webmail, in both directions.
         """
         if not shutil.which("thunderbird") or not shutil.which("ip"):
             raise SkipTest("thunderbird or iproute2 is not installed")
@@ -159,3 +160,5 @@ class RealThunderbirdTests(SynchronousTestCase):
         )
         self.assertIn("Delete Messages", result["rights"]["info"])
         self.assertEqual(result["rights"]["news"], "Read, Lookup")
+        labels = ["Büro", "Important", "R&D (Köln)", "To Do", "Работа", "工作"]
+        self.assertEqual(result["labels"], [labels, labels])

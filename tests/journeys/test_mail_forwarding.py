@@ -11,15 +11,16 @@ class ForwardingJourney(MailCase):
     def test_a_filter_keeps_some_messages_and_the_others_are_forwarded(self):
         fern, finn = self.new_user("fern.forwards"), signed_up(self.cluster.url, "finn.receives")
         page = fern.page
-        page.goto(self.origin(fern) + "/mail/settings")
+        page.goto(self.origin(fern) + "/mail/settings#forwarding")
         card = page.get_by_role("region", name="Forwarding")
         card.get_by_label("Forward to").fill("finn.receives")
         card.get_by_role("option", name="finn.receives").click()
         card.get_by_label("Keep a copy").uncheck()
         card.get_by_role("button", name="Turn on").click()
-        expect(card.get_by_role("button", name="Turn off")).to_be_visible()
-        page.get_by_role("button", name="Turn the spam filter off").click()
-        page.get_by_role("button", name="Turn the spam filter on").click()
+        expect(card.get_by_role("switch", name="Forward new mail")).to_be_checked()
+        page.get_by_role("link", name="Filters").click()
+        for is_on in (True, False):
+            page.get_by_role("switch", name="Use the spam filter", checked=is_on).click()
         expect(page.get_by_text("It has learned from 0 junk and 0 good messages")).to_be_visible()
 
         page.get_by_role("link", name="New filter").click()

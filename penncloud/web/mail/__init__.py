@@ -27,6 +27,7 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import following_moves
+from penncloud.web.mail._organizing import OrganizingPages
 from penncloud.web.mail._places import MailboxTopic, Places, folder_path, place_of
 from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
@@ -107,11 +108,13 @@ def _mount_settings(places: Places, context: WebContext) -> None:
     settings = SettingsPages(context)
     get("/settings", is_for_readers=False)(settings.show)
     post("/settings/reading-pane", is_personal=True)(settings.change_reading_pane)
-    post("/settings/folders")(settings.change_folder)
     post("/settings/name")(settings.change_name)
     post("/settings/signature")(settings.change_signature)
     post("/settings/vacation")(settings.change_vacation)
     post("/settings/junk")(settings.change_junk_filter)
+    organizing = OrganizingPages(context)
+    post("/settings/folders")(organizing.change_folder)
+    post("/settings/labels")(organizing.change_label)
     rules = RulePages(context)
     post("/settings/forwarding", is_personal=True)(rules.change_forwarding)
     get("/settings/filter", is_for_readers=False)(rules.edit_filter)

@@ -26,10 +26,11 @@ from penncloud.services.mail.conversations.members import with_threads
 from penncloud.services.mail.mailbox.cells import FLAGGED, MAX_UID, UNDO
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import TRASH, NoSuchFolder
+from penncloud.services.mail.mailbox.labels import BadLabel
 from penncloud.services.mail.mailbox.marks import marked
 from penncloud.services.mail.sharing.exchange import MailFolder
 from penncloud.web.core.application import see_other
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._layout import MailPages
@@ -98,13 +99,12 @@ class ChangePages(MailPages):
         form, chosen = request.form(), selected(request)
         uids = await self._with_threads(request, TRASH, chosen)
         if uids and not form.text("confirmed", ""):
-            return self._context.page(
+            return await self._page(
                 request,
                 "mail/delete.html",
                 uids=chosen,
                 count=len(uids),
                 conversations=form.text("conversations", ""),
-                mail_url=place_of(request).url,
             )
         await self._editable(request).editor.delete(TRASH, uids)
         return see_other(request, place_of(request).folder_path(TRASH))
@@ -129,7 +129,8 @@ class ChangePages(MailPages):
         is_move = change.action == "move"
         if is_move != bool(change.target) or (is_move and change.target == change.folder):
             raise WebError(400, tr("Messages cannot be moved to this folder."))
-        if not (change.id or change.messages or change.folder or change.query):
+        is_selected = change.id or change.messages or change.folder or change.query
+        if not is_selected and change.action != "delete-label":
             raise WebError(400, tr("No messages are selected."))
         mailbox = self._editable(request)
         other, target_id = await self._target(request, change.target)
@@ -149,11 +150,19 @@ class ChangePages(MailPages):
                 change = await changes.run(change, _SECONDS)
         except NoSuchFolder as error:
             raise WebError(404, tr("There is no such folder.")) from error
+        except BadLabel as error:
+            raise WebError(404, sentence(error)) from error
         except BadQuery as error:
             raise WebError(400, message_of(error)) from error
         undo = replace(
             change, is_undo=True, is_complete=False, total=change.done, done=0, next_uid=0
         )
+        following = undo if change.is_complete else change
+        if change.label:
+            name = next((x.title for x in await mailbox.labels() if x.keyword == change.label), "")
+            return self._context.page(
+                request, "mail/labelled.html", change=change, next=following, name=name
+            )
         folders = await other.access.mailbox.folders()
         name = next((folder_label(x.folder) for x in folders if x.folder.id == target_id), "")
         return self._context.page(
@@ -161,7 +170,7 @@ class ChangePages(MailPages):
             "mail/changed.html",
             change=change,
             are_gone=are_all_gone(change),
-            next=undo if change.is_complete else change,
+            next=following,
             target=tr("{folder} of {owner}", folder=name, owner=other.owner) if is_other else name,
         )
 

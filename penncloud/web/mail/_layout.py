@@ -2,53 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from attrs import frozen
+from attrs import evolve
 
-from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.formats.collation import name_order
+from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import SEPARATOR
+from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.labels import MAX_ADOPTED, Label
 from penncloud.services.mail.mailbox.listings import shown_overview
-from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage, Overview
+from penncloud.services.mail.mailbox.views import adopt_keywords
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._places import Place, place_of
-
-
-@frozen
-class ShownMailbox:
-    """A mailbox in the list of folders."""
-
-    place: Place
-    folders: list[FolderStatus]
-
-
-class _Link(NamedTuple):
-    """A folder in the list. `target` is empty if messages cannot be moved to it."""
-
-    id: str
-    role: str
-    purpose: str
-    label: str
-    path: str
-    target: str
-    unread: int
-
-
-class _FolderLinks(NamedTuple):
-    """The folders of the open mailbox, and the inboxes of the others."""
-
-    address: str
-    can_edit: bool
-    groups: str
-    here: tuple[_Link, ...]
-    elsewhere: tuple[_Link, ...]
-
+from penncloud.web.mail._sidebar import ShownMailbox, sidebar_of
 
 # The `Place.target` and the name of folders.
 _Options = tuple[tuple[str, str], ...]
@@ -83,16 +56,36 @@ class MailPages(Pages):
             )
         # It is not among them if it is switched off and empty.
         shown.setdefault(place.owner, ShownMailbox(place, sorted_folders(overview)))
+        labels = sorted_labels(overview)
         return {
             "place": place,
             "mail_url": place.url,
             "mailboxes": list(shown.values()),
             "folders": shown[place.owner].folders,
-            "folder_links": _folder_links(place, shown, self._context.cluster.domain),
+            "labels": labels,
+            "sidebar_links": sidebar_of(place, shown, labels, self._context.cluster.domain),
             "targets": _targets(place, shown, self._context.cluster.domain),
             "is_pane_on": own_overview.has_reading_pane,
             "are_conversations_on": own_overview.shows_conversations,
         }
+
+    async def _with_labels_of(
+        self,
+        request: WebRequest,
+        overview: Overview,
+        shown: Iterable[MailboxMessage | Conversation],
+    ) -> Overview:
+        """Return the overview with labels for the keywords of some messages. Those of 0.5 can lack them."""
+        keywords = label_keywords({flag for each in shown for flag in each.flags})
+        is_new = not keywords <= {each.keyword for each in overview.labels}
+        if is_new and len(overview.labels) < MAX_ADOPTED and place_of(request).access.can_edit:
+            await adopt_keywords(self._editable(request), overview)
+            return evolve(overview, labels=await self._mailbox(request).labels())
+        return overview
+
+    async def _page(self, request: WebRequest, template: str, **values: Any) -> bytes:
+        """Render a page with the sidebar."""
+        return self._context.page(request, template, **await self._frame(request) | values)
 
     async def _panes(
         self, request: WebRequest, template: str, overview: Overview, **values: Any
@@ -108,32 +101,6 @@ def go_to(request: WebRequest, path: str) -> bytes:
     if request.wants_page:
         return see_other(request, path)
     return json_response(request, {"location": path})
-
-
-def _folder_links(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _FolderLinks:
-    can_edit = place.access.can_edit
-
-    def link(at: Place, status: FolderStatus, label: str) -> _Link:
-        folder = status.folder
-        is_target = can_edit and at.access.can_edit and not folder.purpose
-        target, path = place.target(at, folder.id) if is_target else "", at.folder_path(folder.id)
-        unread = 0 if folder.purpose else status.unread
-        return _Link(folder.id, folder.role, folder.purpose, label, path, target, unread)
-
-    here = (
-        link(place, each, folder_label(each.folder))
-        for each in shown[place.owner].folders
-        if each.folder.is_selectable
-    )
-    elsewhere = (
-        link(
-            each.place, each.folders[0], owner if each.place.is_shared else translate(tr("My mail"))
-        )
-        for owner, each in shown.items()
-        if owner != place.owner
-    )
-    groups = " ".join(list(shown)[1:])
-    return _FolderLinks(f"{place.owner}@{domain}", can_edit, groups, tuple(here), tuple(elsewhere))
 
 
 def _targets(place: Place, shown: Mapping[str, ShownMailbox], domain: str) -> _Targets:
@@ -161,3 +128,7 @@ def sorted_folders(overview: Overview) -> list[FolderStatus]:
     own.sort(key=lambda each: list(map(order, each.folder.name.split(SEPARATOR))))
     own.sort(key=lambda each: not each.folder.purpose)
     return [*(each for each in overview.folders if each.folder.role), *own]
+
+
+def sorted_labels(overview: Overview) -> list[Label]:
+    return sorted(overview.labels, key=lambda each: name_order()(each.title))

@@ -24,8 +24,10 @@ from penncloud.services.mail.conversations.lists import Conversation, NotGrouped
 from penncloud.services.mail.conversations.members import THREAD_NEIGHBOURS, thread_around
 from penncloud.services.mail.mailbox.cells import added_fields, is_unread
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, TRASH
+from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage
+from penncloud.services.mail.mailbox.views import is_view
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.settings.mail_settings import allows_images, set_allows_images
 from penncloud.services.mail.storage.bodies import NoSuchMessage
@@ -45,6 +47,7 @@ from penncloud.web.mail._places import place_of
 from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._replies import offers_reply_to_all
 from penncloud.web.mail._template_filters import shown_messages
+from penncloud.web.mail._views import ViewPages
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5
@@ -113,6 +116,7 @@ class MailboxPages(MessagePages):
 
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
+        self._views = ViewPages(context)
         self._lists: RowCache[Hashable, dict[str, Any]] = RowCache(
             "mailbox_pages",
             self._cloud.table,
@@ -122,6 +126,8 @@ class MailboxPages(MessagePages):
         )
 
     async def folder(self, request: WebRequest, folder_id: str = INBOX) -> bytes:
+        if is_view(folder_id):
+            return await self._views.view(request, folder_id)
         before = request.query.text("before", "")
         if re.fullmatch("[0-9a-f]{16}", before):
             before = ""  # A link to a list of version 0.2.
@@ -163,13 +169,20 @@ class MailboxPages(MessagePages):
         items, older, are_grouped = await self._items(
             request, folders, folder_id, before, are_grouped=wants_conversations
         )
+        if (labelled := await self._with_labels_of(request, overview, items)) is not overview:
+            frame = await self._frame(request, labelled)
         known = await Correspondents.of(self._cloud, chain(*map(shown_messages, items)))
         render: Any = self._context.templates.globals["message_rows"]
         return frame | {
             "has_reading_pane": frame["is_pane_on"] and folder_id != DRAFTS,
             "folder": folder,
             "selection": {"folder": folder_id, "last_uid": folder.last_uid},
-            "rows": _Rows(len(items), render(items, frame["mail_url"], known), older, are_grouped),
+            "rows": _Rows(
+                len(items),
+                render(items, frame["mail_url"], known, frame["labels"]),
+                older,
+                are_grouped,
+            ),
             "is_being_grouped": wants_conversations and not are_grouped,
         }
 
@@ -250,10 +263,17 @@ class MailboxPages(MessagePages):
         view = await self._messages.view(parsed, as_text=as_text)
         image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
         always_shows_images = await allows_images(mailbox, image_sender)
-        return await self._panes(
+        overview = await self._with_labels_of(request, overview, thread)
+        frame = await self._frame(request, overview)
+        # The buttons of a conversation change all its messages in this folder.
+        changed = thread if frame["are_conversations_on"] else [parsed.message]
+        flags = {flag for each in changed if each.folder == folder_id for flag in each.flags}
+        return self._context.page(
             request,
             "mail/message.html",
-            overview,
+            **frame,
+            has_reading_pane=frame["is_pane_on"],
+            message_labels=labels_among(frame["labels"], flags),
             folder=_find(overview.folders, folder_id),
             message=parsed.message,
             correspondents=await Correspondents.of(self._cloud, (parsed.message, *thread)),
@@ -380,8 +400,10 @@ class MailboxPages(MessagePages):
 
 def _list_bytes(values: dict[str, Any]) -> int:
     folders = [each for shown in values["mailboxes"] for each in shown.folders]
-    return getsizeof(values["rows"].html) + sum(
-        _FOLDER_BYTES + getsizeof(x.unseen_deleted) for x in folders
+    return (
+        getsizeof(values["rows"].html)
+        + _FOLDER_BYTES * len(values["labels"])
+        + sum(_FOLDER_BYTES + getsizeof(x.unseen_deleted) for x in folders)
     )
 
 

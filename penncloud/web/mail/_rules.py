@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Final
 
@@ -11,6 +12,12 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Manage
+from penncloud.services.formats.addresses import parse_address_list
+from penncloud.services.mail.mailbox.folders import NoSuchFolder
+from penncloud.services.mail.mailbox.mailbox import NoSuchEntry
+from penncloud.services.mail.message.list_fields import list_id
+from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
+from penncloud.services.mail.settings.filter_runs import FilterRun, FilterRuns
 from penncloud.services.mail.settings.filters import Field, Filter, Test
 from penncloud.services.mail.settings.mail_settings import (
     MAX_CONDITIONS,
@@ -18,6 +25,7 @@ from penncloud.services.mail.settings.mail_settings import (
     read_settings,
 )
 from penncloud.services.mail.settings.rules import BadRule, FilterCondition, MailFilter
+from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -26,6 +34,9 @@ from penncloud.web.mail._settings import SettingsPages, to_settings
 
 _REFUSALS: Final = (BadRule, UpgradePending)
 _EMPTY: Final = FilterCondition("from", "")
+_MESSAGE: Final = re.compile(r"([\w-]{1,200})/([0-9]{1,10})", re.ASCII)
+# How long one request applies a filter.
+_SECONDS: Final = 1.0
 
 
 class RulePages(SettingsPages):
@@ -46,20 +57,42 @@ class RulePages(SettingsPages):
         return to_settings(request, "forwarding")
 
     async def edit_filter(self, request: WebRequest) -> bytes:
-        """Show the form for the filter with the `number`, or for a new one."""
+        """Show the form for the filter `number`, or for a new one `like` the message FOLDER/UID."""
+        if like := request.query.text("like", ""):
+            return await self._editor(request, MailFilter([await self._like(request, like)]), "")
         filters = (await read_settings(self._mailbox(request))).filters
         number = request.query.integer("number", 0, 0, len(filters))
         if not number:
             return await self._editor(request, MailFilter([_EMPTY]), "")
         old = filters[number - 1]
-        return await self._editor(request, MailFilter.of(old, old.folder), _encode(old))
+        shown = MailFilter.of(old, old.folder, await self._mailbox(request).labels())
+        return await self._editor(request, shown, _encode(old))
+
+    async def _like(self, request: WebRequest, text: str) -> FilterCondition:
+        """Return the condition for the mailing list of a message, or else for the other person."""
+        mailbox, match = self._mailbox(request), _MESSAGE.fullmatch(text)
+        if match is None:
+            raise WebError(400, tr("Invalid selection."))
+        try:
+            message = await mailbox.get(match[1], int(match[2]))
+            head = await mailbox.bodies.read_all(message.entry.id, HEAD_BYTES)
+        except (NoSuchEntry, NoSuchMessage) as error:
+            raise WebError(404, tr("This message has already been moved or deleted.")) from error
+        if name := list_id(parse_head(head).headers):
+            return FilterCondition("list", name, "is")
+        entry = message.entry
+        if people := parse_address_list(entry.to if message.is_outgoing else entry.sender, 1):
+            return FilterCondition("from", people[0].address, "is")
+        return FilterCondition("subject", entry.subject[:MAX_FILTER_CHARS])
 
     async def change_filters(self, request: WebRequest) -> bytes:
-        """Move a filter `up`, `delete` it, or save one, which replaces `old`.
+        """Move a filter `up`, `delete` it, `apply` it to existing mail, or save one, which replaces `old`.
 
         The buttons `add` and `remove` change the conditions in the form, and save nothing.
         """
         form = request.form()
+        if applied := _decode(form.text("apply", "")):
+            return await self._apply(request, applied)
         if deleted := _decode(form.text("delete", "")):
             return await self._change(request, lambda now: [x for x in now if x != deleted])
         if moved := _decode(form.text("up", "")):
@@ -74,21 +107,41 @@ class RulePages(SettingsPages):
             filled = [each for each in conditions if each.text.strip()]
             try:
                 new = await self._cloud.mail.rules.build_filter(
-                    self._mailbox(request), replace(entered, conditions=filled), entered.move_to
+                    self._editable(request), replace(entered, conditions=filled), entered.move_to
                 )
-                return await self._change(request, lambda now: _saved(now, old, new))
+                applied = new if form.text("existing", "") else None
+                return await self._change(request, lambda now: _saved(now, old, new), applied)
             except _REFUSALS as error:
                 problem = sentence(error)
         shown = replace(entered, conditions=conditions or [_EMPTY])
         return await self._editor(request, shown, form.text("old", ""), problem)
 
     async def _change(
-        self, request: WebRequest, change: Callable[[list[Filter]], list[Filter]]
+        self,
+        request: WebRequest,
+        change: Callable[[list[Filter]], list[Filter]],
+        applied: Filter | None = None,
     ) -> bytes:
         await self._cloud.mail.rules.change_filters(
             request.login.name, self._editable(request), change, request.login
         )
-        return to_settings(request, "filters")
+        return await self._apply(request, applied) if applied else to_settings(request, "filters")
+
+    async def _apply(self, request: WebRequest, applied: Filter) -> bytes:
+        """Begin to apply a stored filter, or continue or undo the `run`, and show how far it is."""
+        mailbox, text = self._editable(request), request.form().text("run", "")
+        runs = FilterRuns(mailbox, applied, f"{mailbox.name}@{self._context.cluster.domain}")
+        try:
+            run = msgspec.json.decode(text, type=FilterRun) if text else await runs.start()
+            if not run.is_undo and applied not in (await read_settings(mailbox)).filters:
+                raise BadRule(tr("this filter has been changed or deleted"))
+            run = await runs.advance(run, _SECONDS)
+        except msgspec.MsgspecError as error:
+            raise WebError(400, tr("Invalid filter.")) from error
+        except (BadRule, NoSuchFolder) as error:
+            return await self.show(request, sentence(error))
+        following = replace(run, is_undo=True, is_complete=False) if run.is_complete else run
+        return await self.show(request, applied=applied, run=run, next_run=following)
 
     async def _editor(
         self, request: WebRequest, shown: MailFilter, old: str, problem: str = ""
@@ -98,7 +151,9 @@ class RulePages(SettingsPages):
             request,
             "mail/filter.html",
             **await self._frame(request),
+            view_id="settings",
             shown=shown,
+            applies=request.method == b"POST" and bool(request.form().text("existing", "")),
             old=old,
             problem=problem,
             problem_status=409,
@@ -125,6 +180,7 @@ def _entered(form: Form) -> MailFilter:
         star=bool(form.text("star", "")),
         forward_to=form.all("forward_to"),
         continues=bool(form.text("continues", "")),
+        labels=[each for each in form.all("label") if each.strip()],
     )
 
 

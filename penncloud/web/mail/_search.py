@@ -43,16 +43,17 @@ class SearchPages(MailPages):
                 result, notes = await search.search(query, before=before), query.notes
             except BadQuery as error:
                 problem = message_of(error)
+        messages = result.messages if result else ()
         return await self._panes(
             request,
             "mail/search.html",
-            await shown_overview(mailbox),
+            await self._with_labels_of(request, await shown_overview(mailbox), messages),
             query=text,
             problem=problem,
             problem_status=200,
             notes=notes,
             result=result,
-            correspondents=await Correspondents.of(self._cloud, result.messages if result else ()),
+            correspondents=await Correspondents.of(self._cloud, messages),
             is_first_page=before is None,
             # Without messages that arrive later. "~" comes after all ids.
             selection=select_found(PageSearch(text, circumstances), (now, "~")),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time, tzinfo
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -13,32 +13,34 @@ from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
-from penncloud.services.mail.mailbox.folder_labels import folder_label, stored_name
-from penncloud.services.mail.mailbox.folders import (
-    MAX_NAME_CHARS,
-    SEPARATOR,
-    BadFolder,
-    NoSuchFolder,
-    same_name,
-)
 from penncloud.services.mail.message.typed_addresses import read_typed
 from penncloud.services.mail.settings.mail_settings import (
     MAX_VACATION_ADDRESSES,
     Vacation,
     change_settings,
-    read_settings,
 )
+from penncloud.services.mail.settings.signatures import read_with_signatures
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.sections import Section, current_section
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import place_of
+from penncloud.web.mail._signatures import save_signature
 
 _MAX_TEXT_CHARS: Final = 10_000
-_MAX_SIGNATURE_CHARS: Final = 2_000
 _DAY_S: Final = 86400
+_SECTIONS: Final = (
+    Section("general", tr("General")),
+    Section("signature", tr("Signature"), ("signature",)),
+    Section("folders", tr("Folders"), ("folders",)),
+    Section("labels", tr("Labels"), ("labels",)),
+    Section("filters", tr("Filters"), ("filters", "junk")),
+    Section("forwarding", tr("Forwarding"), ("forwarding",)),
+    Section("vacation", tr("Vacation reply"), ("vacation",)),
+)
 
 
 class _VacationForm(NamedTuple):
@@ -65,16 +67,24 @@ class SettingsPages(MailPages):
         problem: str = "",
         entered: Form | None = None,
         entered_vacation: _VacationForm | None = None,
+        **values: Any,
     ) -> bytes:
-        """Show the settings. After a problem with forwarding or a vacation, its form keeps the input."""
+        """Show the settings with one section open. After a problem, the `entered` forms keep the input."""
         mailbox = self._editable(request)
-        settings = await read_settings(mailbox)
+        settings, signatures = await read_with_signatures(mailbox)
+        sections = [
+            x for x in _SECTIONS if x.key != "forwarding" or not place_of(request).is_shared
+        ]
         vacation = settings.vacation
         today = self._context.environment.now()
         return self._context.page(
             request,
             "mail/settings.html",
             **await self._frame(request),
+            **values,
+            view_id="settings",
+            sections=sections,
+            section=current_section(request, sections),
             settings=settings,
             junk=await self._cloud.mail.junk_filter(mailbox).status(),
             min_junk=MIN_JUNK,
@@ -86,11 +96,10 @@ class SettingsPages(MailPages):
             senders=await self._cloud.mail.addresses.sender_addresses(mailbox.name),
             problem=problem,
             problem_status=409,
-            max_chars=MAX_NAME_CHARS,
             max_text_chars=_MAX_TEXT_CHARS,
             max_sender_name_chars=MAX_FULL_NAME_CHARS,
             sender_name=await self._cloud.mail.sender_names.get(mailbox.name),
-            max_signature_chars=_MAX_SIGNATURE_CHARS,
+            signatures=signatures,
         )
 
     async def change_name(self, request: WebRequest) -> bytes:
@@ -117,51 +126,16 @@ class SettingsPages(MailPages):
         await mailbox.folder_list.set_reading_pane(is_shown=bool(request.form().text("show", "")))
         return see_other(request, "/mail/settings")
 
-    async def change_folder(self, request: WebRequest) -> bytes:
-        """Create the folder `name`, or rename or delete the folder `id`."""
-        form = request.form()
-        mailbox = self._editable(request)
-        folder_id, name = form.text("id", ""), form.text("name", "").strip()
-        try:
-            if not folder_id:
-                await mailbox.folder_list.create(await self._stored_name(request, name))
-            elif form.text("delete", ""):
-                status = await mailbox.folder(folder_id)
-                if status.messages and not form.text("confirmed", ""):
-                    return self._context.page(
-                        request,
-                        "mail/delete_folder.html",
-                        status=status,
-                        mail_url=place_of(request).url,
-                    )
-                await mailbox.editor.delete_folder(folder_id)
-            else:
-                await mailbox.folder_list.rename(folder_id, await self._stored_name(request, name))
-        except (BadFolder, NoSuchFolder) as error:
-            return await self.show(request, sentence(error))
-        return to_settings(request)
-
-    async def _stored_name(self, request: WebRequest, typed: str) -> str:
-        """Return the name for programs. The user's own folders take precedence over translations."""
-        folders = [each.folder for each in await self._mailbox(request).folders()]
-        if any(same_name(each.name, typed.partition(SEPARATOR)[0]) for each in folders):
-            return typed
-        return next((x.name for x in folders if folder_label(x) == typed), stored_name(typed))
-
     async def change_signature(self, request: WebRequest) -> bytes:
-        signature = request.form().text("text", "").replace("\r\n", "\n").strip()
-        if len(signature) > _MAX_SIGNATURE_CHARS:
-            return await self.show(
-                request,
-                tr("The signature can have up to {limit} characters.", limit=_MAX_SIGNATURE_CHARS),
-            )
-        return await self._set(request, signature=signature)
+        if problem := await save_signature(self._context, request):
+            return await self.show(request, problem)
+        return to_settings(request, "signature")
 
     async def change_vacation(self, request: WebRequest) -> bytes:
         """Set the reply `text` from `first_day` or now to `last_day` in the user's zone, or switch it off."""
         form, zone = request.form(), time_zone(request)
         if form.text("off", ""):
-            return await self._set(request, vacation=None)
+            return await self._set_vacation(request, None)
         entered = _VacationForm(
             form.text("text", "").strip(),
             form.text("first_day", "").strip(),
@@ -189,13 +163,12 @@ class SettingsPages(MailPages):
             vacation = Vacation(
                 entered.text, end_of_day(last, zone), since, entered.sender, addresses
             )
-            return await self._set(request, vacation=vacation)
+            return await self._set_vacation(request, vacation)
         return await self.show(request, problem, entered_vacation=entered)
 
-    async def _set(self, request: WebRequest, **values: object) -> bytes:
-        """Change fields of `MailSettings`, and return to the page."""
-        await change_settings(self._editable(request), lambda old: replace(old, **values))
-        return to_settings(request)
+    async def _set_vacation(self, request: WebRequest, vacation: Vacation | None) -> bytes:
+        await change_settings(self._editable(request), lambda old: replace(old, vacation=vacation))
+        return to_settings(request, "vacation")
 
 
 def _addresses(text: str) -> tuple[str, ...] | None:

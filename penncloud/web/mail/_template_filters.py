@@ -13,8 +13,10 @@ from penncloud.services.mail.addresses.local_addresses import claimed_local_send
 from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.junk.reasons import reason_message
 from penncloud.services.mail.mailbox.folder_labels import editable_name, folder_label
-from penncloud.services.mail.mailbox.folders import purpose_of
+from penncloud.services.mail.mailbox.folders import MAX_NAME_CHARS, purpose_of
+from penncloud.services.mail.mailbox.labels import MAX_LABEL_CHARS, Label, labels_among
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
+from penncloud.services.mail.mailbox.views import label_view
 from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
 from penncloud.web.core.context import WebContext
 from penncloud.web.files import has_thumbnail
@@ -27,6 +29,7 @@ def add_filters(context: WebContext) -> None:
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
         folder_name=folder_label,
         editable_name=editable_name,
+        label_view=label_view,
         junk_reason=reason_message,
         folder_purpose=purpose_of,
         has_thumbnail=has_thumbnail,
@@ -35,22 +38,43 @@ def add_filters(context: WebContext) -> None:
     )
     cached: Any = templates.globals["cached"]
 
-    def row(item: MailboxMessage | Conversation, mail_url: str, *colleagues: Person) -> str:
+    def row(
+        item: MailboxMessage | Conversation,
+        mail_url: str,
+        labels: tuple[Label, ...],
+        *colleagues: Person,
+    ) -> str:
         known = Correspondents(Persons({each.name: each for each in colleagues}), cluster.domain)
         each, conversation = (item.newest, item) if isinstance(item, Conversation) else (item, None)
         people = known.recipients(each.entry) if each.is_outgoing else (known.sender(each.entry),)
         senders = conversation and [known.sender(x.entry) for x in conversation.participants]
         deeds = known.done_by(each)
         template: Any = context.templates.get_template("mail/row.html").module
-        return str(template.message_row(each, mail_url, people, deeds, conversation, senders))
+        return str(
+            template.message_row(each, mail_url, people, deeds, conversation, senders, labels)
+        )
 
     def rows(
-        items: Sequence[MailboxMessage | Conversation], mail_url: str, known: Correspondents
+        items: Sequence[MailboxMessage | Conversation],
+        mail_url: str,
+        known: Correspondents,
+        labels: Sequence[Label] = (),
     ) -> Markup:
-        found = [cached(row, x, mail_url, *known.colleagues(shown_messages(x))) for x in items]
+        found = [
+            cached(
+                row,
+                x,
+                mail_url,
+                labels_among(labels, x.flags) if labels else (),
+                *known.colleagues(shown_messages(x)),
+            )
+            for x in items
+        ]
         return Markup("\n".join(found))
 
-    templates.globals["message_rows"] = rows
+    templates.globals.update(
+        message_rows=rows, max_label_chars=MAX_LABEL_CHARS, max_folder_chars=MAX_NAME_CHARS
+    )
 
 
 def shown_messages(item: MailboxMessage | Conversation) -> Sequence[MailboxMessage]:

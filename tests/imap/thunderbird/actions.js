@@ -1,6 +1,6 @@
 // What a user does in Thunderbird, through its own services. Runs in its main window.
 /* global Cc, Ci, ChromeUtils, Services */
-/* exported logIn, listFolders, createFolder, readFolder, write, moveAll, answerAs, rightsIn */
+/* exported logIn, listFolders, createFolder, readFolder, write, moveAll, answerAs, rightsIn, addTags, tagsIn */
 
 const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
 const account = MailServices.accounts.defaultAccount;
@@ -152,4 +152,23 @@ async function moveAll(name, target) {
   const folder = await update(name);
   MailServices.copy.copyMessages(folder, [...folder.messages], findFolder(target), true, null, null, false);
   await until(() => folder.getTotalMessages(false) === 0);
+}
+
+/** Creates tags, and returns their keywords. With a `name`, the messages of that folder get them. */
+async function addTags(tags, name) {
+  tags.filter((tag) => !MailServices.tags.getKeyForTag(tag)).forEach((tag) => MailServices.tags.addTag(tag, "", ""));
+  const keywords = tags.map((tag) => MailServices.tags.getKeyForTag(tag));
+  if (name) {
+    const folder = await update(name);
+    folder.addKeywordsToMessages([...folder.messages], keywords.join(" "));
+    await update(name);
+  }
+  return keywords;
+}
+
+/** Returns the names of the tags that the first message of a folder shows. */
+async function tagsIn(name) {
+  const [message] = (await update(name)).messages;
+  const keywords = message.getStringProperty("keywords").split(" ");
+  return MailServices.tags.getAllTags().filter(({ key }) => keywords.includes(key)).map(({ tag }) => tag).sort();
 }

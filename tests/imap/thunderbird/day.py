@@ -3,20 +3,25 @@
 Run by test_thunderbird.py in a network of its own, with a directory as the argument.
 """
 
+import html
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
+from urllib.parse import urlencode
 
 from imapclient import IMAPClient
 
 from tests.imap.thunderbird import thunderbird
 from tests.processes.cluster import RunningCluster
+from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 
 _PASSWORD = "correct horse battery"
 _QUESTION = b"From: grace@lab.test\r\nMessage-ID: <q@lab.test>\r\nSubject: Hours\r\n\r\nWhen?\r\n"
 _PORTS = {"imap_port": 1143, "submission_port": 1587}
+_FORM = {"content-type": "application/x-www-form-urlencoded"}
 
 
 def _log_in(user):
@@ -36,6 +41,22 @@ def _stored(user):
             messages = client.fetch(client.search("UNDELETED"), "BODY[]").values()
             found[name] = [each[b"BODY[]"].decode("latin-1") for each in messages]
     return found
+
+
+def _exchange_labels(program, url):
+    """Tag the archived message in Thunderbird and in webmail. Return the names that each shows then."""
+    program.call("addTags", ["Important", "Büro", "Работа"], "Archive")
+    user = User(url, "ada")
+    user.log_in(_PASSWORD)
+    names = ["To Do", "R&D (Köln)", "工作"]
+    for name in names:
+        rule = {"field": "subject", "text": "Hours", "label": name, "existing": "yes"}
+        user.request(
+            "POST", "/mail/settings/filters", urlencode(rule | {"csrf": user.csrf}).encode(), _FORM
+        )
+    program.call("addTags", names, "")
+    shown = re.findall('data-keyword="[^>]*>([^<]*)', user.get("/mail/archive").decode())
+    return [sorted(map(html.unescape, shown)), program.call("tagsIn", "Archive")]
 
 
 def main(directory):
@@ -73,10 +94,18 @@ def main(directory):
         }
         program.call("moveAll", "Shared/info/INBOX", "Archive")
         program.call("readFolder", "Archive")
+        labels = _exchange_labels(program, cloud.url)
     stored = {user: _stored(user) for user in ("ada", "grace")}
     print(
         json.dumps(
-            {"folders": folders, "shown": shown, "shared": shared, "rights": rights, **stored}
+            {
+                "folders": folders,
+                "shown": shown,
+                "shared": shared,
+                "rights": rights,
+                "labels": labels,
+                **stored,
+            }
         )
     )
 

@@ -80,7 +80,7 @@ PAGES = [
     changes("POST $mail/inbox/(move uid=1&to=trash|mark uid=1&as=read|star star=1)", EDIT),
     changes("POST $mail/trash/delete uid=1&confirmed=1", EDIT),
     does("GET $mail/(settings|settings/filter|compose)", EDIT),
-    changes("POST $mail/settings/(folders|name) name=New", EDIT),
+    changes("POST $mail/settings/(folders|labels|name) name=New", EDIT),
     changes("POST $mail/settings/(signature text=New|junk off=1)", EDIT),
     changes("POST $mail/settings/vacation text=Away&last_day=2023-12-01", EDIT),
     changes("POST $mail/settings/filters field=subject&text=a&mark_read=1", EDIT),

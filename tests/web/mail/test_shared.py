@@ -33,7 +33,7 @@ class SharedMailboxPageTests(MailCase):
         self.assertIn(f'href="{INFO}"', (await self.bob.get("/mail")).text)
         for page in ("", "/inbox/1", "/search?q=hours", "/inbox/1/forward", "/settings"):
             answer = await self.bob.get(INFO + page)
-            main = answer.text.partition("<main")[2]
+            main = answer.text.partition('<nav class="sidebar')[2]
             self.assertIn("Folders" if page == "/settings" else "Opening hours", main)
             personal = set(re.findall(r'(?:href|action|src)="(/mail(?!/@info)[^"]*)"', main))
             self.assertEqual(personal, {"/mail"}, page)

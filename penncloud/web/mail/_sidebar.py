@@ -1,0 +1,80 @@
+"""The values of `sidebar.html`: folders as a tree, labels, and the other mailboxes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr, translate
+from penncloud.services.mail.mailbox.folder_labels import folder_label
+from penncloud.services.mail.mailbox.folders import SEPARATOR, Folder
+from penncloud.services.mail.mailbox.labels import Label
+from penncloud.services.mail.mailbox.mailbox import FolderStatus
+from penncloud.web.mail._places import Place
+
+
+@frozen
+class ShownMailbox:
+    """A mailbox in the list of folders."""
+
+    place: Place
+    folders: list[FolderStatus]
+
+
+class _Link(NamedTuple):
+    """A folder in the list. `target` is empty if messages cannot be moved to it."""
+
+    folder: Folder
+    label: str
+    path: str
+    target: str
+    unread: int
+
+
+class Sidebar(NamedTuple):
+    """The standard and own folders of the open mailbox, each with those in it, and the other inboxes."""
+
+    address: str
+    can_edit: bool
+    groups: str
+    standard: tuple[_Link, ...]
+    own: tuple[_Link, ...]
+    labels: tuple[Label, ...]
+    elsewhere: tuple[_Link, ...]
+
+
+def sidebar_of(
+    place: Place, shown: Mapping[str, ShownMailbox], labels: Sequence[Label], domain: str
+) -> Sidebar:
+    """`shown` has the user's own mailbox first, and the folders of `sorted_folders`."""
+    can_edit = place.access.can_edit
+
+    def link(at: Place, status: FolderStatus, label: str) -> _Link:
+        folder = status.folder
+        is_target = can_edit and at.access.can_edit and not folder.purpose
+        target, path = place.target(at, folder.id) if is_target else "", at.folder_path(folder.id)
+        return _Link(folder, label, path, target, 0 if folder.purpose else status.unread)
+
+    standard: dict[str, list[_Link]] = {}
+    own: list[_Link] = []
+    for each in shown[place.owner].folders:
+        folder, top = each.folder, each.folder.name.partition(SEPARATOR)[0]
+        if folder.role or (folder.purpose and top == folder.name):
+            standard[top] = []
+        standard.get(top, own).append(link(place, each, folder_label(folder)))
+    elsewhere = (
+        link(x.place, x.folders[0], owner if x.place.is_shared else translate(tr("My mail")))
+        for owner, x in shown.items()
+        if owner != place.owner
+    )
+    return Sidebar(
+        f"{place.owner}@{domain}",
+        can_edit,
+        " ".join(list(shown)[1:]),
+        tuple([each for tree in standard.values() for each in tree]),
+        tuple(own),
+        tuple(labels),
+        tuple(elsewhere),
+    )

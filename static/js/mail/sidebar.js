@@ -1,0 +1,110 @@
+// The sidebar of mail, and what its folders and labels share: menus, dialogs and requests.
+
+import { request } from "../core/http.js";
+import { holdPage } from "../core/leaving.js";
+import { openerOf } from "../core/menu.js";
+import { afterActions } from "../core/notice.js";
+import { all, copyOf, createProblem, find, focusedIn, get, mailUrl } from "./page.js";
+
+/** @typedef {Record<string, string>} Fields */
+
+export const sidebar = get(".mail-folders");
+
+/** Return what identifies a link or button, also in a newer sidebar. @param {Element} element */
+const keyOf = (element) =>
+  element.getAttribute("data-new") ?? element.localName + (element.closest(".side-row")?.firstElementChild ?? element).getAttribute("href");
+/** @param {Element | null} old */
+const focusCounterpart = (old) => old && all("a, button", sidebar).find((each) => keyOf(each) === keyOf(old))?.focus({ preventScroll: true });
+
+/** Show a newer version of the sidebar, and keep the focus. @param {HTMLElement} newer */
+export function replaceSidebar(newer) {
+  if (sidebar.innerHTML !== newer.innerHTML) {
+    const focused = focusedIn(".mail-folders *");
+    sidebar.replaceChildren(...newer.childNodes);
+    sidebar.dataset.groups = newer.dataset.groups;
+    focusCounterpart(focused);
+  }
+}
+
+/** Change a folder or label, and show the result. Return the label's keyword. @param {"folders" | "labels"} kind @param {Fields} fields */
+export async function save(kind, fields) {
+  const body = new URLSearchParams({ ...fields, answer: "sidebar" });
+  const isRepeatable = kind === "labels" || Boolean(fields.id && !fields.delete);
+  const response = await request(`${mailUrl}/settings/${kind}`, { method: "POST", body, isRepeatable });
+  const answer = get("[data-saved]", new DOMParser().parseFromString(await response.text(), "text/html"));
+  const current = all("a", answer).find((link) => link.getAttribute("href") === find("[aria-current]", sidebar)?.getAttribute("href"));
+  current?.setAttribute("aria-current", "page");
+  if (current?.dataset.name) {
+    find("#heading")?.replaceChildren(current.dataset.name);
+  }
+  replaceSidebar(get("nav", answer));
+  return answer.dataset.saved ?? "";
+}
+
+/** Call `send` after the user's earlier changes, and let links wait for it. @template T @param {() => Promise<T>} send @returns {Promise<T>} */
+export function inOrder(send) {
+  const sent = afterActions(send);
+  holdPage(sent.then(() => true, () => false));
+  return sent;
+}
+
+/** Open the inbox if one of these rows is the current one. @param {HTMLElement[]} rows */
+export function leaveRows(rows) {
+  const inbox = get("[data-folder='inbox']", sidebar);
+  inbox.focus({ preventScroll: true });
+  if (rows.some((row) => find("[aria-current]", row))) {
+    inbox.click();
+  }
+}
+
+/** Add a menu to the page. Outside the sidebar, it stays open when that is replaced. @param {string} id */
+export const addMenu = (id) => document.body.appendChild(copyOf(get(`#${id}-template`)));
+/** Return the row of the sidebar for which a menu was opened. @param {HTMLElement} menu */
+export const rowOf = (menu) => /** @type {HTMLElement} */ (openerOf(menu)?.closest(".side-row"));
+
+/** Call the action that the value of the chosen button names. @param {HTMLElement} menu @param {Record<string, (row: HTMLElement) => void>} actions */
+export function onChoice(menu, actions) {
+  for (const [value, action] of Object.entries(actions)) {
+    get(`[value="${value}"]`, menu).addEventListener("click", () => {
+      menu.togglePopover(false);
+      focusCounterpart(openerOf(menu) ?? null);
+      action(rowOf(menu));
+    });
+  }
+}
+
+/**
+ * Open a dialog of organizing.html, and return its form. It closes when `send` has succeeded, or else shows why not.
+ * @param {string} kind @param {string} heading @param {(fields: Fields) => Promise<unknown>} send
+ */
+export function ask(kind, heading, send) {
+  const dialog = /** @type {HTMLDialogElement} */ (document.body.appendChild(copyOf(get(`#${kind}-dialog`))));
+  const form = /** @type {HTMLFormElement} */ (get("form", dialog));
+  const opener = focusedIn(".mail-folders *");
+  get("h2", dialog).textContent = heading;
+  get("[data-cancel]", dialog).addEventListener("click", () => dialog.close());
+  dialog.addEventListener("close", () => {
+    dialog.remove();
+    if (document.activeElement === document.body) {
+      focusCounterpart(opener);
+    }
+  });
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    if (!form.hasAttribute("aria-busy")) {
+      const fields = /** @type {Fields} */ (Object.fromEntries(new FormData(form)));
+      form.setAttribute("aria-busy", "true");
+      find(".problem", form)?.remove();
+      await inOrder(() => send(fields)).then(() => dialog.close(), (error) => form.children[0].after(createProblem(error.message)));
+      form.removeAttribute("aria-busy");
+    }
+  });
+  dialog.showModal();
+  return form;
+}
+
+/** @param {HTMLFormElement} form @param {Fields} fields */
+export function fill(form, fields) {
+  Object.entries(fields).forEach(([name, value]) => Object.assign(form.elements.namedItem(name) ?? {}, { value }));
+  form.querySelector("input")?.select();
+}
