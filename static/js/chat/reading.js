@@ -1,5 +1,6 @@
 // The reader's position in a channel: marks what was seen as read, and places the "new" line.
 
+import { Drafts } from "../core/drafts.js";
 import { sessionName } from "../core/http.js";
 import { clearSeen } from "../notifications/notifications.js";
 import { ask, channelUrl } from "./requests.js";
@@ -10,9 +11,9 @@ const MIN_PAUSE_MS = 5000;
 const MAX_PAUSE_MS = 120_000;
 const BEFORE_ALL = "0000000000000000";
 // The server can have rendered a channel before it has stored the position at which the user has left it.
-const STORED_AFTER_MS = 10_000;
+const STORED_AFTER_MS = 30_000;
 
-const justLeft = new Map(); // channel -> the id of the newest message that was in view
+const justSeen = new Drafts(`chat-seen/${sessionName}/`, { isPerTab: true }); // channel -> { id, atMs }
 
 export class Reading {
   #list;
@@ -20,7 +21,8 @@ export class Reading {
   #signal;
   #button;
   #seen; // the id of the newest message that was in view
-  #stored; // the position that the server has
+  #stored; // the position that was sent to the server
+  #confirmed; // the position for which it has answered
   #request = null; // the last one
   #pause = null; // the timer
   #pauseMs = MIN_PAUSE_MS;
@@ -32,19 +34,19 @@ export class Reading {
     const { read = "", unread } = list.root.dataset;
     this.#list = list;
     this.#channel = channel;
-    this.#seen = this.#stored = read;
+    this.#seen = this.#stored = this.#confirmed = read;
     this.#signal = signal;
     const look = () => this.look();
     list.addEventListener("move", look, { signal });
     document.addEventListener("visibilitychange", look, { signal });
     document.addEventListener("news", look, { signal });
     for (const type of ["blur", "beforeunload", "pagehide"]) {
-      addEventListener(type, () => this.#leave(type), { signal });
+      addEventListener(type, () => this.#leave(), { signal });
     }
     signal.addEventListener("abort", () => this.#end());
     if (!list.thread) {
-      this.#continueAfterReload();
-      this.#seen = [this.#seen, justLeft.get(channel) ?? ""].sort()[1];
+      const { id, atMs } = justSeen.read(channel) ?? {};
+      this.#seen = id > read && Date.now() - atMs < STORED_AFTER_MS ? id : read;
       const isAllSeen = this.#seen > read && this.#seen === list.messages.at(-1)?.dataset.id;
       this.#keepLine(Number(unread) > 0 && !isAllSeen ? this.#seen : null);
     }
@@ -56,36 +58,22 @@ export class Reading {
   }
 
   #end() {
-    const [channel, seen] = [this.#channel, this.#seen];
-    this.#leave("blur");
+    this.#leave();
     clearTimeout(this.#pause);
-    if (this.#isHeld) {
-      justLeft.delete(channel);
-    } else if (!this.#list.thread) {
-      justLeft.set(channel, seen);
-      setTimeout(() => justLeft.get(channel) === seen && justLeft.delete(channel), STORED_AFTER_MS);
-    }
   }
 
-  #leave(type) {
+  #leave() {
     if (this.#seen > this.#stored) {
       this.#store();
-      if (type !== "blur" && !this.#list.thread) {
-        sessionStorage.setItem(this.#reloadKey, this.#seen);
-      }
+    }
+    if (this.#seen > this.#confirmed) {
+      this.#noteForNextPage();
     }
   }
 
-  get #reloadKey() {
-    return `chat-seen/${sessionName}/${this.#channel}`;
-  }
-
-  // The server can have rendered this page before the last one stored its position.
-  #continueAfterReload() {
-    const seen = sessionStorage.getItem(this.#reloadKey) ?? "";
-    sessionStorage.removeItem(this.#reloadKey);
-    if (performance.getEntriesByType("navigation")[0]?.type === "reload" && seen > this.#seen) {
-      this.#seen = seen;
+  #noteForNextPage() {
+    if (!this.#list.thread && !this.#isHeld) {
+      justSeen.save(this.#channel, { id: this.#seen, atMs: Date.now() });
     }
   }
 
@@ -134,11 +122,11 @@ export class Reading {
   async markUnread(id) {
     this.#isHeld = true;
     this.#seen = this.#stored;
-    sessionStorage.removeItem(this.#reloadKey);
+    justSeen.remove(this.#channel);
     await this.#request;
     try {
       const { read } = await ask(channelUrl(this.#channel, "unread"), { message: id });
-      this.#seen = this.#stored = read;
+      this.#seen = this.#stored = this.#confirmed = read;
       this.#setLine(read);
     } catch (error) {
       this.#isHeld = false;
@@ -193,7 +181,11 @@ export class Reading {
     this.#pauseFor(wasQuiet ? MIN_PAUSE_MS : Math.min(2 * this.#pauseMs, MAX_PAUSE_MS));
     this.#request = ask(channelUrl(this.#channel, "read"), { message, thread: this.#list.thread }, { keepalive: true })
       .then(() => true, (error) => !error.retryable);
-    if (!(await this.#request) && this.#stored === message && !this.#signal.aborted) {
+    const isAnswered = await this.#request;
+    if (isAnswered && !this.#signal.aborted) {
+      this.#confirmed = message;
+      this.#noteForNextPage();
+    } else if (!isAnswered && this.#stored === message && !this.#signal.aborted) {
       this.#stored = before;
       this.#pauseFor(MIN_PAUSE_MS);
     }
