@@ -1,5 +1,7 @@
+import json
 import re
 from html import escape, unescape
+from pathlib import Path
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -39,6 +41,15 @@ class FormattingTests(SynchronousTestCase):
             ":tada:": '<p><span title=":tada:">🎉</span></p>',
         }.items():
             self.assertEqual(html(text), expected)
+
+    def test_the_styles_are_those_that_show_while_typing(self):
+        samples = Path(__file__).parents[2] / "static/chat/markup-samples.json"
+        tags = {"bold": "strong", "italic": "em", "strike": "s", "link": "a", "quote": "blockquote"}
+        for text, expected in json.loads(samples.read_bytes()):
+            for style, tag in (tags | {"code": "code"}).items():
+                inner = " ".join(re.findall(rf"(?s)<{tag}\b[^>]*>(.*?)</{tag}>", html(text)))
+                words = re.findall(r"[^\W_]+", unescape(re.sub("<.*?>", " ", inner)))
+                self.assertEqual(" ".join(words), expected.get(style, ""), (style, text))
 
     def test_pasted_text_stays_as_it_is(self):
         for text in [
