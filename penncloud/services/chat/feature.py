@@ -39,6 +39,7 @@ from penncloud.services.chat.posting.typists import TYPING_ROWS, Typing
 from penncloud.services.chat.saved import REMINDING, SAVED_ROWS, SavedMessages
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
+from penncloud.services.chat.statuses import STATUS_ROW, Statuses
 from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
@@ -56,6 +57,7 @@ class ChatFeature(Feature):
         INDEX_ROWS,
         LIST_ROWS,
         SAVED_ROWS,
+        STATUS_ROW,
         THREAD_ROWS,
         TYPING_ROWS,
         UPLOAD_ROWS,
@@ -71,6 +73,7 @@ class ChatFeature(Feature):
         self.lists = Lists(common.table, common.notifications, common.environment.now)
         self.threads = self.lists.threads
         self.saved = SavedMessages(common)
+        self.statuses = Statuses(common.table, common.environment.now)
         self.channels = Channels(common, self.lists)
         self.attachments = Attachments(common)
         self._notifier = Notifier(common, self.channels, self.lists)
@@ -126,6 +129,7 @@ class ChatFeature(Feature):
 
     async def account_disabled(self, user: str) -> None:
         await self.channels.name_successors(user)
+        await self.statuses.clear(user)
 
     async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
         return {"webhooks": await self.webhooks.end_all(user)}
@@ -142,6 +146,8 @@ class ChatFeature(Feature):
             yield json_file("webhooks.json", webhooks)
         if saved := await self.saved.of(owner):
             yield json_file("saved.json", [each.exported() for each in saved])
+        if status := await self.statuses.of(owner):
+            yield json_file("status.json", status.exported())
         async for file in self.attachments.export(owner):
             yield file
 
@@ -150,6 +156,7 @@ class ChatFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await self.attachments.delete_unsent(owner)
+        await self.statuses.clear(owner)
         await self.webhooks.end_all(owner)
         await EarlierImports(self._table).forget(owner)
         await self._authorship.forget(owner)
