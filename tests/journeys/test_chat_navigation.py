@@ -9,6 +9,11 @@ from playwright.sync_api import expect
 from tests.journeys.browser import intercept
 from tests.journeys.chat_case import ChatCase, field, message, texts
 
+_WITHOUT_READ_REQUESTS = """{
+  const send = fetch;
+  window.fetch = (url, ...more) => (/chat.*read$/.test(url) ? new Promise(() => {}) : send(url, ...more));
+}"""
+
 
 def listed(page, name):
     return page.locator("#channels").get_by_role("link", name=name)
@@ -65,6 +70,25 @@ class ChatNavigationJourney(ChatCase):
         apps.get_by_role("link", name="Chat").click()
         expect(seen).to_be_in_viewport()
         self.assertAlmostEqual(seen.bounding_box()["y"], top, delta=1.5)
+
+    def test_a_reload_after_reading_stays_at_the_end(self):
+        visitor = self.with_channel("nora-reloads")
+        self.add_accounts("nils-writes")
+        first = self.say("nils-writes", visitor.name, "first")
+        self.say("nils-writes", visitor.name, *(f"n{number}.\n\na\n\nb" for number in range(20)))
+        page = visitor.page
+        # The read position never reaches the server.
+        page.add_init_script(_WITHOUT_READ_REQUESTS)
+        for path in (f"/chat/c/{visitor.name}", first["url"]):
+            page.goto(self.origin(visitor) + path)
+            page.get_by_role("button", name="Jump to newest").click()
+            expect(message(page, "n19.")).to_be_in_viewport()
+            page.evaluate("dispatchEvent(new Event('blur'))")
+            for _ in range(2):
+                page.reload()
+                expect(field(page)).to_be_focused()
+                self.assertEqual(page.locator(".new-line").count(), 0)
+                expect(message(page, "n19.")).to_be_in_viewport()
 
     def test_back_leads_from_a_missing_channel_to_the_unsent_text(self):
         visitor = self.new_user("nelson-moves")

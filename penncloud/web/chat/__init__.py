@@ -12,6 +12,7 @@ from penncloud.web.chat import (
     _live,
     _posting,
     _previews,
+    _statuses,
     _timeline,
     _views,
     _webhooks,
@@ -32,6 +33,7 @@ def mount(app: Application, context: WebContext) -> None:
     _channels.mount(app, context)
     _posting.mount(app, context)
     _previews.mount(app, context)
+    _statuses.mount(app, context)
     _views.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)

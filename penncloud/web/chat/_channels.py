@@ -57,7 +57,7 @@ def mount(app: Application, context: WebContext) -> None:
         post(f"/chat/c/<name>/{action}")(getattr(pages, action))
     for action in _DONE:
         post(f"/chat/c/<name>/{action}", defaults={"action": action})(pages.change)
-    get("/chat/list")(pages.own_list)
+    get("/chat/list")(pages.browse)  # On a phone, a script also opens the drawer.
     get("/chat/channels")(pages.browse)
     get("/chat/new")(pages.new_channel)
     post("/chat/new")(pages.create)
@@ -107,11 +107,7 @@ class _ChannelPages(ChatPages):
         titles = [Title.of(each.channel, user, Persons()) for each in found]
         return self._context.page(request, "chat/switcher.html", titles=titles, people=people)
 
-    async def own_list(self, request: WebRequest) -> bytes:
-        """Show the user's channels on a phone. Wider screens also have room for all others."""
-        return await self.browse(request, shows_list=True)
-
-    async def browse(self, request: WebRequest, *, shows_list: bool = False) -> bytes:
+    async def browse(self, request: WebRequest) -> bytes:
         chat, user = self._cloud.chat, request.login.name
         if text := request.query.text("q", "").strip():
             found, last = await chat.overview.search(user, text), ""
@@ -120,9 +116,7 @@ class _ChannelPages(ChatPages):
         found.sort(key=lambda each: each.channel.is_archived)
         counts = await gather(chat.overview.member_count(each.channel) for each in found)
         rows = list(zip(found, counts, strict=True))
-        return await self._page(
-            request, "browse", rows=rows, last=last, text=text, shows_list=shows_list
-        )
+        return await self._page(request, "browse", rows=rows, last=last, text=text)
 
     async def new_channel(self, request: WebRequest, problem: str = "") -> bytes:
         return await self._form_page(request, "new_channel", problem)

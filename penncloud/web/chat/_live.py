@@ -1,4 +1,4 @@
-"""The live updates of chat: the topics `channel:ID`, `typing:ID` and `channels`."""
+"""The live updates of chat: the topics `channel:ID`, `typing:ID`, `channels` and `channels:statuses`."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.rows import GROUP_ROW
 from penncloud.web.chat._rendering import WatchedPeople, rendered
+from penncloud.web.chat._statuses import StatusFeed
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.request import WebRequest
@@ -143,9 +144,13 @@ class _ListFeed(SelfWatchingFeed, FullyStampedFeed):
 @frozen
 class _ListTopic:
     unread: UnreadCounts
+    statuses: StatusFeed
     by_user: dict[str, UserCounts] = field(factory=dict)
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
+        # Release 0.5 denies an unknown parameter, but refuses the whole stream for an unknown topic.
+        if parameter == "statuses":
+            return self.statuses
         return None if parameter else _ListFeed(self.unread, session.name, self.by_user)
 
 
@@ -175,7 +180,8 @@ def mount(app: Application, context: WebContext) -> None:
         _ChannelTopic(context, lambda x: _ChannelFeed(context, x.channel, x.history, people)),
     )
     context.events.add("typing", _ChannelTopic(context, lambda x: _TypingFeed(context, x.channel)))
-    context.events.add("channels", _ListTopic(context.cloud.chat.unread))
+    chat = context.cloud.chat
+    context.events.add("channels", _ListTopic(chat.unread, StatusFeed(chat.statuses)))
     routes = _Routes(context)
     app.route("/chat/c/<channel>/changes", errors={NoSuchChannel: 404})(routes.changes)
     app.route("/chat/c/<channel>/typing", methods=["POST"], errors={NoSuchChannel: 404})(

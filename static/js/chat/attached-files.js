@@ -1,11 +1,9 @@
 // The files of a draft: choosing, pasting and dropping them, and their uploads.
 
-import { RequestFailed, csrf, postJson, request, sendWatched } from "../core/http.js";
+import { postJson, request } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
 import { sizeText } from "../core/sizes.js";
-
-// An upload is repeated after these pauses if the server cannot be reached.
-const PAUSES_MS = [1000, 3000, 8000];
+import { persisting, upload } from "../core/upload.js";
 
 /**
  * The event "change" tells that a file was stored or removed. Before that, "cancel" tells that one will be missing from the message;
@@ -16,7 +14,7 @@ export class AttachedFiles extends EventTarget {
   #list;
   #url;
   #limits;
-  #items = []; // { element, stored, abort }
+  #items = []; // { element, stored, removal }
   #lastUpload = Promise.resolve();
 
   constructor(form, url, limits) {
@@ -100,13 +98,13 @@ export class AttachedFiles extends EventTarget {
         "A message can have at most {count} files. “{name}” was not attached.", files, { name: file.name }));
     }
     const item = this.#add(file);
-    const upload = this.#lastUpload.then(() => this.#persist(item, transfer));
-    this.#lastUpload = upload.catch(() => {});
+    const sent = this.#lastUpload.then(() => persisting(() => transfer(item), { signal: item.removal.signal }));
+    this.#lastUpload = sent.catch(() => {});
     this.#form.elements.text.focus();
     const warn = (event) => event.preventDefault();
     addEventListener("beforeunload", warn);
     try {
-      const stored = await upload;
+      const stored = await sent;
       if (!this.#items.includes(item)) {
         this.#discard(stored);
         return false;
@@ -124,48 +122,20 @@ export class AttachedFiles extends EventTarget {
     return Boolean(item.stored);
   }
 
-  async #persist(item, transfer) {
-    for (let attempt = 0; this.#items.includes(item); attempt += 1) {
-      try {
-        return await transfer(item);
-      } catch (error) {
-        if (!error.retryable || attempt === PAUSES_MS.length) {
-          throw error;
-        }
-        await new Promise((resolve) => { setTimeout(resolve, PAUSES_MS[attempt]); });
-      }
-    }
-    return null;
-  }
-
-  /** fetch() tells nothing about the progress of an upload. */
-  #send(file, item) {
-    return new Promise((resolve, reject) => {
-      const xhr = Object.assign(new XMLHttpRequest(), { responseType: "json" });
-      xhr.open("POST", `${this.#url}?${new URLSearchParams({ name: file.name })}`);
-      xhr.setRequestHeader("accept", "application/json");
-      xhr.setRequestHeader("content-type", "application/octet-stream");
-      xhr.setRequestHeader("x-csrf-token", csrf);
-      xhr.upload.onprogress = ({ loaded, total }) => { item.element.querySelector("progress").value = loaded / (total || 1); };
-      xhr.onabort = () => resolve(null);
-      xhr.onerror = () => reject(new RequestFailed(0, tr("The server cannot be reached.")));
-      xhr.onload = () => (xhr.status === 200
-        ? resolve(xhr.response)
-        : reject(new RequestFailed(xhr.status, xhr.response?.error ?? tr("The server responded with status {status}.", { status: xhr.status }))));
-      item.abort = () => xhr.abort();
-      sendWatched(xhr, file);
-    });
+  async #send(file, { element, removal: { signal } }) {
+    const onProgress = (sent, total) => { element.querySelector("progress").value = sent / (total || 1); };
+    return (await upload(`${this.#url}?${new URLSearchParams({ name: file.name })}`, file, { signal, onProgress })).json();
   }
 
   #add({ name, size }) {
     const element = this.#form.querySelector("template[data-file]").content.firstElementChild.cloneNode(true);
-    const item = { element, stored: null, abort: null };
+    const item = { element, stored: null, removal: new AbortController() };
     element.querySelector("bdi").textContent = name;
     element.querySelector("small").textContent = sizeText(size);
     element.querySelector("button").ariaLabel = tr("Remove {name}", { name });
     element.querySelector("button").addEventListener("click", () => {
       this.#remove(item);
-      item.abort?.();
+      item.removal.abort();
       this.#discard(item.stored);
       this.#cancel("");
       this.dispatchEvent(new Event("change"));

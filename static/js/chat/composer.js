@@ -5,10 +5,11 @@ import { tr, trn } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
 import { AttachedFiles } from "./attached-files.js";
 import { Completion, isSendKey, replaceText } from "./completion.js";
-import { draftKey, readDraft, saveDraft } from "./drafts.js";
+import { draftName, drafts, readDraft, saveDraft } from "./drafts.js";
 import { pickEmoji } from "./emoji-picker.js";
 import { addFormatting } from "./formatting.js";
 import { outbox } from "./outbox.js";
+import { styleField } from "./styled-field.js";
 
 const TYPING_MS = 3000;
 const HINT_DELAY_MS = 500;
@@ -21,6 +22,7 @@ let typedMs = -Infinity;
 class Composer {
   #form;
   #field;
+  #showStyles;
   #url;
   #limits;
   #files;
@@ -34,6 +36,7 @@ class Composer {
     const { channel, limits } = form.dataset;
     this.#form = form;
     this.#field = form.elements.text;
+    this.#showStyles = styleField(this.#field);
     this.#url = `/chat/c/${channel}`;
     this.#limits = JSON.parse(limits);
     this.#place = [channel, form.elements.thread.value];
@@ -86,9 +89,9 @@ class Composer {
     form.addEventListener("click", ({ target }) => target.closest('[data-tool="meeting"]') && this.#addMeeting());
   }
 
-  /** Show the draft again if `key` is that of its storage. */
-  reload(key) {
-    if (key === draftKey(...this.#place)) {
+  /** Show the draft again if it has this name. */
+  reload(name) {
+    if (name === draftName(...this.#place)) {
       this.#field.value = "";
       this.#loadDraft();
     }
@@ -202,13 +205,10 @@ class Composer {
     this.#showText();
   }
 
-  /** Show what follows from the text: the height of the field, the counter and the hint. */
+  /** Show what follows from the text: its styles, the counter and the hint. */
   #showText() {
     const field = this.#field;
-    if (!CSS.supports("field-sizing", "content")) {
-      field.style.height = "";
-      field.style.height = field.value ? `${field.scrollHeight}px` : "";
-    }
+    this.#showStyles();
     const left = this.#limits.characters - [...trimmed(field.value)].length;
     const counter = this.#form.querySelector(".composer-count");
     counter.textContent = left > FEW_LEFT ? "" : roomText(left);
@@ -303,4 +303,4 @@ export function addShared(form, shared) {
 }
 
 // Another tab has the same channel open. A sent draft must not come back from there.
-addEventListener("storage", ({ key }) => openComposers().forEach((composer) => composer.reload(key)));
+drafts.onChange((name) => openComposers().forEach((composer) => composer.reload(name)));

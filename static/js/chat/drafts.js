@@ -1,31 +1,31 @@
 // The drafts of channels and threads, in this browser. The document gets the event "chat-draft" when one may have come or gone.
 
+import { Drafts } from "../core/drafts.js";
 import { userName } from "../core/http.js";
 
-const PREFIX = `chat-draft-${userName}-`;
+/** @typedef {{ text: string, attachments: object[], alsoToChannel: boolean }} Draft */
 
-export const draftKey = (channel, thread) => `${PREFIX}${channel}-${thread}`;
+/** @type {Drafts<Draft>} */
+export const drafts = new Drafts(`chat-draft-${userName}-`);
 
-/** Return `{text, attachments, alsoToChannel}`. */
-export function readDraft(channel, thread) {
-  return { text: "", attachments: [], alsoToChannel: false, ...JSON.parse(localStorage.getItem(draftKey(channel, thread))) };
-}
+/** @type {(channel: string, thread: string) => string} */
+export const draftName = (channel, thread) => `${channel}-${thread}`;
 
+/** @type {(channel: string, thread: string) => Draft} */
+export const readDraft = (channel, thread) => ({ text: "", attachments: [], alsoToChannel: false, ...drafts.read(draftName(channel, thread)) });
+
+/** @type {(channel: string, thread: string) => boolean} */
 export function hasDraft(channel, thread) {
   const { text, attachments } = readDraft(channel, thread);
   return Boolean(text.trim() || attachments.length);
 }
 
-/** Return whether the browser had space for it. */
+/** Return whether the browser had space for it. @type {(channel: string, thread: string, draft: Draft) => boolean} */
 export function saveDraft(channel, thread, draft) {
   const had = hasDraft(channel, thread);
-  try {
-    if (draft.text || draft.attachments.length) {
-      localStorage.setItem(draftKey(channel, thread), JSON.stringify(draft));
-    } else {
-      localStorage.removeItem(draftKey(channel, thread));
-    }
-  } catch {
+  if (!draft.text && !draft.attachments.length) {
+    drafts.remove(draftName(channel, thread));
+  } else if (!drafts.save(draftName(channel, thread), draft)) {
     return false;
   }
   if (had !== hasDraft(channel, thread)) {
@@ -34,4 +34,4 @@ export function saveDraft(channel, thread, draft) {
   return true;
 }
 
-addEventListener("storage", ({ key }) => key?.startsWith(PREFIX) && document.dispatchEvent(new Event("chat-draft")));
+drafts.onChange(() => document.dispatchEvent(new Event("chat-draft")));

@@ -1,12 +1,15 @@
 // All emoji with their names, loaded at the first use, and those that the user has chosen lately.
 
+import { Drafts } from "../core/drafts.js";
 import { getJson, userName } from "../core/http.js";
 import { language } from "../core/i18n.js";
+import { ranked, withUse } from "./reaction-ranking.js";
 
-const RECENT = `chat-emoji-${userName}`;
 const MAX_RECENT = 16;
 const COMMON = ["👍", "❤️", "😂", "🎉", "✅", "👀", "🙏", "🤔"];
 
+const chosen = new Drafts("chat-emoji-", { isText: true });
+const reactions = new Drafts("chat-reactions-");
 let loading = null;
 
 /** Return the groups, as { label, emoji: [{ emoji, names }] }. Throws RequestFailed. */
@@ -45,9 +48,12 @@ export async function findEmoji(text) {
 }
 
 export function recentEmoji() {
-  return [...new Set([...(localStorage.getItem(RECENT)?.split(" ") ?? []), ...COMMON])].slice(0, MAX_RECENT);
+  return [...new Set([...(chosen.read(userName)?.split(" ") ?? []), ...COMMON])].slice(0, MAX_RECENT);
 }
 
 export function rememberEmoji(emoji) {
-  localStorage.setItem(RECENT, [...new Set([emoji, ...recentEmoji()])].slice(0, MAX_RECENT).join(" "));
+  chosen.save(userName, [...new Set([emoji, ...recentEmoji()])].slice(0, MAX_RECENT).join(" "));
 }
+
+export const frequentReactions = () => ranked(reactions.read(userName));
+export const countReaction = (emoji) => reactions.save(userName, withUse(reactions.read(userName), emoji));

@@ -1,11 +1,11 @@
 // The dialog in which one chooses an emoji. Its styles are in css/chat-composer.css.
 
+import { menuPosition } from "../core/geometry.js";
 import { isComposing, tr } from "../core/i18n.js";
 import { emojiGroups, findEmoji, recentEmoji, rememberEmoji } from "./emoji-data.js";
 
 const COLUMNS = 8;
 const MAX_FOUND = 160;
-const MARGIN_PX = 8;
 
 function element(tag, properties, ...children) {
   const created = Object.assign(document.createElement(tag), properties);
@@ -39,11 +39,8 @@ class Picker {
     dialog.autofocus = matchMedia("(pointer: coarse)").matches;
     dialog.showModal();
     (dialog.autofocus ? dialog : this.search).focus();
-    const { offsetWidth: width, offsetHeight: height } = dialog;
-    const within = (position, most) => `${Math.max(MARGIN_PX, Math.min(position, most - MARGIN_PX))}px`;
-    dialog.style.right = "auto";
-    dialog.style.left = within(document.dir === "rtl" ? box.left : box.right - width, innerWidth - width);
-    dialog.style.top = within(box.top > height + 2 * MARGIN_PX ? box.top - height - MARGIN_PX : box.bottom, innerHeight - height);
+    const { left, top } = menuPosition(box, dialog.getBoundingClientRect(), { width: innerWidth, height: innerHeight }, document.dir === "rtl");
+    dialog.style.inset = `${top}px auto auto ${left}px`;
     this.fill();
     await new Promise((resolve) => { dialog.addEventListener("close", resolve, { once: true }); });
     if (dialog.returnValue) {

@@ -1,10 +1,12 @@
 // All pages of chat: the list of channels, the pane beside it, the switcher, their keys, and the height above an on-screen keyboard.
 
 import { isComposing, shortcutKey } from "../core/i18n.js";
+import "./list-menu.js";
 import { Panes } from "./panes.js";
 import "./presence.js";
 import "./profile-card.js";
 import { Sidebar } from "./sidebar.js";
+import "./status-form.js";
 import { Switcher } from "./switcher.js";
 
 // A smaller loss of height comes from the bars of the browser.

@@ -3,6 +3,7 @@
 import { userName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { act, allAnswered, hideNotice } from "../core/notice.js";
+import { countReaction } from "./emoji-data.js";
 import { partToChange } from "./message-elements.js";
 import { ask, channelUrl } from "./requests.js";
 
@@ -70,11 +71,15 @@ export class MessageChanges {
   /** Add the user's reaction, or take it back. */
   react(message, emoji) {
     const isOn = ![...message.querySelectorAll('.reaction[aria-pressed="true"]')].some(({ dataset }) => dataset.emoji === emoji);
+    const text = isOn ? tr("Reaction added") : tr("Reaction removed");
+    if (isOn) {
+      countReaction(emoji);
+    }
     return this.#change(message.dataset.id, "/reactions", emoji, {
       states: [!isOn, isOn],
       show: (element, on) => showReaction(element, emoji, on),
       json: (on) => ({ emoji, on }),
-      text: isOn ? tr("Reaction added") : tr("Reaction removed"),
+      text: matchMedia("(width <= 56rem)").matches ? "" : text, // It would cover the reaction.
     });
   }
 

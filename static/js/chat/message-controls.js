@@ -1,8 +1,11 @@
 // How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
 
 import { shortcutKey, tr, trc } from "../core/i18n.js";
+import { onContextMenu, openMenu } from "../core/menu.js";
+import { frequentReactions } from "./emoji-data.js";
 
-const MARGIN_PX = 8;
+// These keep the menu of the browser.
+onContextMenu(".message-content :is(a, video, audio), .message-time, .message-editor", () => {});
 
 export class MessageControls {
   #timeline;
@@ -26,7 +29,12 @@ export class MessageControls {
       this.#isChosenByKeys ||= key === "Tab" && Boolean(target.closest(".message-scroller"));
     });
     document.addEventListener("pointerdown", () => { this.#isChosenByKeys = false; }, { signal });
+    timeline.classList.toggle("can-copy", Boolean(navigator.clipboard));
     this.#menu.addEventListener("beforetoggle", (event) => event.newState === "open" && this.#prepareMenu());
+    onContextMenu(".messages > [data-id]", (message) => {
+      this.#moveTo(message).focus({ preventScroll: true });
+      openMenu(this.#menu, this.#toolbar);
+    });
   }
 
   #allows(action, message) {
@@ -41,6 +49,7 @@ export class MessageControls {
       pin: canChange,
       unread: isMember !== undefined && !isInThread,
       copy: Boolean(navigator.clipboard),
+      "copy-text": exists && Boolean(navigator.clipboard),
       delete: canChange && (isOwn || canModerate !== undefined),
     }[action] ?? exists;
   }
@@ -49,6 +58,11 @@ export class MessageControls {
     for (const button of container.querySelectorAll("[data-action]")) {
       button.hidden = !this.#allows(button.dataset.action, message);
     }
+    const frequent = frequentReactions();
+    container.querySelectorAll(".quick-reaction").forEach((button, index) => {
+      button.dataset.emoji = button.textContent = frequent[index];
+      button.ariaLabel = button.title = tr("React with {emoji}", { emoji: frequent[index] });
+    });
   }
 
   #moveTo(target) {
@@ -70,10 +84,6 @@ export class MessageControls {
     this.#offer(menu, message);
     menu.querySelector('[data-action="pin"] span').textContent = "pinned" in message.dataset ? tr("Unpin") : trc("verb", "Pin");
     document.dispatchEvent(new CustomEvent("chat-menu", { detail: { message, menu, channel: this.#timeline.dataset.channel } }));
-    const { top, bottom, left, right } = this.#toolbar.getBoundingClientRect();
-    const [above, below] = top > innerHeight / 2 ? ["auto", `${innerHeight - top}px`] : [`${bottom}px`, "auto"];
-    menu.style.insetBlock = `${above} ${below}`;
-    menu.style.insetInline = `auto ${Math.max(MARGIN_PX, document.dir === "rtl" ? left : innerWidth - right)}px`;
   }
 
   #click({ target }) {
@@ -94,10 +104,6 @@ export class MessageControls {
     if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || event.shiftKey) {
       return;
     }
-    if (this.#menu.matches(":popover-open")) {
-      this.#step(event, [...this.#menu.querySelectorAll("button:not([hidden])")], target);
-      return;
-    }
     const scroller = target.closest(".message-scroller");
     if (!scroller || target.closest("form, video, audio")) {
       return;
@@ -105,10 +111,11 @@ export class MessageControls {
     const message = target.closest(".message[data-id]");
     const messages = [...scroller.querySelectorAll(".message[data-id]:not([hidden])")];
     this.#isChosenByKeys ||= key === "ArrowUp" || key === "ArrowDown";
-    const action = this.#actionOf(shortcutKey(event));
+    const button = this.#buttonOf(shortcutKey(event));
+    const action = button?.dataset.action;
     if (message && this.#isChosenByKeys && action && this.#allows(action, message)) {
       event.preventDefault();
-      this.#perform(action, message, message.querySelector(".message-tools") ?? message);
+      this.#perform(action, message, button);
     } else if (key === "Escape" && !scroller.closest(".side-panel")) {
       this.#timeline.querySelector(".message-writing textarea")?.focus();
     } else if (message) {
@@ -120,11 +127,11 @@ export class MessageControls {
     }
   }
 
-  /** Return the action of the button that has this key. */
-  #actionOf(key) {
+  /** Return the button that has this key. */
+  #buttonOf(key) {
     const name = key === "Backspace" ? "delete" : key.toLowerCase();
     const buttons = [this.#toolbar, this.#menu].flatMap((each) => [...each.querySelectorAll("[aria-keyshortcuts]")]);
-    return buttons.find((each) => each.getAttribute("aria-keyshortcuts").toLowerCase() === name)?.dataset.action;
+    return buttons.find((each) => each.getAttribute("aria-keyshortcuts").toLowerCase() === name);
   }
 
   /** Move the focus with the arrow keys. */
@@ -132,7 +139,7 @@ export class MessageControls {
     const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
     if (step) {
       event.preventDefault();
-      const next = elements[elements.includes(present) ? elements.indexOf(present) + step : 0];
+      const next = elements[elements.indexOf(present) + step];
       next?.focus({ preventScroll: true });
       next?.scrollIntoView({ block: "nearest" });
     }

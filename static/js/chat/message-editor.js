@@ -1,11 +1,15 @@
 // The form that edits a message in its place. Its text survives a reload.
 
+import { Drafts } from "../core/drafts.js";
 import { userName } from "../core/http.js";
 import { isComposing, tr } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
 import { Completion, isSendKey } from "./completion.js";
 import { addFormatting } from "./formatting.js";
 import { channelUrl } from "./requests.js";
+import { styleField } from "./styled-field.js";
+
+const drafts = new Drafts(`chat-edit/${userName}/`, { isPerTab: true }); // by channels
 
 /** Return a text after a key at its end. */
 function typed(text, key) {
@@ -22,10 +26,11 @@ function tellUnsaved(source, text) {
 }
 
 export class MessageEditor {
-  #key;
+  #channel;
   #changes;
   #form = document.importNode(document.querySelector("#message-editor").content.firstElementChild, true);
   #field = this.#form.querySelector("textarea");
+  #showStyles = styleField(this.#field);
   #opener = null;
   #source = null; // the text before the edit
   #early = []; // the keys that were pressed while it was loaded
@@ -33,7 +38,7 @@ export class MessageEditor {
 
   /** `changes` is the channel's MessageChanges. */
   constructor(channel, changes) {
-    this.#key = `chat-edit/${userName}/${channel}`;
+    this.#channel = channel;
     this.#changes = changes;
     addFormatting(this.#field, (tools) => this.#form.querySelector(".buttons").append(tools));
     new Completion(this.#field, this.#form.querySelector('[role="listbox"]'), channelUrl(channel, "suggestions"));
@@ -105,7 +110,7 @@ export class MessageEditor {
   }
 
   get #draft() {
-    return JSON.parse(sessionStorage.getItem(this.#key));
+    return drafts.read(this.#channel);
   }
 
   get #id() {
@@ -116,6 +121,7 @@ export class MessageEditor {
   #show(message, draft) {
     message.querySelector(".message-content").after(this.#form);
     Object.assign(this.#field, { value: "", readOnly: true });
+    this.#showStyles();
     if (draft) {
       this.#fill(draft);
     }
@@ -128,12 +134,8 @@ export class MessageEditor {
   }
 
   #changed() {
-    const field = this.#field;
-    sessionStorage.setItem(this.#key, JSON.stringify({ id: this.#id, source: this.#source, text: field.value }));
-    field.rows = 1;
-    while (field.rows < 12 && field.scrollHeight > field.clientHeight) {
-      field.rows += 1;
-    }
+    drafts.save(this.#channel, { id: this.#id, source: this.#source, text: this.#field.value });
+    this.#showStyles();
   }
 
   #press(event) {
@@ -161,7 +163,7 @@ export class MessageEditor {
     if (!message) {
       tellUnsaved(source, text);
     } else if (text.trimEnd() !== source && !(await this.#changes.edit(message, source, text)) && !this.#form.isConnected) {
-      sessionStorage.setItem(this.#key, JSON.stringify({ id: message.dataset.id, source, text }));
+      drafts.save(this.#channel, { id: message.dataset.id, source, text });
       if (message.isConnected) {
         this.#show(message, { source, text });
       }
@@ -171,7 +173,7 @@ export class MessageEditor {
   #close() {
     const back = this.#opener?.isConnected ? this.#opener : this.#form.closest(".message");
     const hadFocus = this.#form.contains(document.activeElement);
-    sessionStorage.removeItem(this.#key);
+    drafts.remove(this.#channel);
     this.#form.remove();
     if (hadFocus) {
       back.focus({ preventScroll: true });

@@ -36,6 +36,7 @@ export class OpeningPane {
       this.#form = prepareComposer(this.element.querySelector("form"), this.channel, "");
     } else {
       this.element.querySelector(".message-writing").remove();
+      this.element.querySelector(".channel-header").remove();
     }
     if (this.channel && !this.channel.startsWith("D")) {
       this.#form.elements.text.placeholder = trc("verb", "Message #{channel}", { channel: link.dataset.names });

@@ -7,6 +7,7 @@ import { subscribe } from "../core/events.js";
 import { RequestFailed, fetchWatched } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { Navigation, isPlainClick, parsePage } from "../core/navigation.js";
+import { adoptNotice } from "../core/notice.js";
 import { activate, takeSelection } from "./composer.js";
 import { focusField } from "./field-focus.js";
 import { OpeningPane } from "./opening-pane.js";
@@ -73,7 +74,6 @@ export class Panes {
     const link = this.#sidebar.choose(url);
     this.#leave();
     this.#opening = new OpeningPane(url, link, this.#leaving.signal, () => fetchPane(url));
-    this.#main.classList.toggle("shows-list", url.pathname === "/chat/list");
     this.#pane.replaceWith(this.#opening.element);
     this.#opening.start();
   }
@@ -91,14 +91,10 @@ export class Panes {
       location.reload();
       return;
     }
-    const main = page.querySelector("main");
     const hasFocus = this.#pane.contains(document.activeElement) || document.activeElement === document.body;
     this.#leave();
     document.title = page.title;
-    this.#main.className = main.className;
-    this.#main.querySelector(":scope > h1")?.remove();
-    this.#main.prepend(...main.querySelectorAll(":scope > h1"));
-    this.#pane.replaceWith(main.querySelector(":scope > .channel"));
+    this.#pane.replaceWith(page.querySelector("main > .channel"));
     this.#sidebar.compare(page, new URL(redirected ?? url));
     // The viewer of files has an address of its own.
     if (location.href === url.href) {
@@ -140,6 +136,10 @@ export class Panes {
     outbox.resume(root && channel);
     if (channel) {
       subscribe(`channel:${channel}`, { signal, onEvent: () => {}, onDenied: () => this.#deny() });
+    }
+    adoptNotice(pane.querySelector(".done"));
+    if (location.pathname === "/chat/list" && matchMedia("(width <= 56rem)").matches) {
+      document.getElementById("drawer").togglePopover(true);
     }
     document.dispatchEvent(new CustomEvent("chat-pane", { detail: { pane, signal } }));
   }

@@ -3,6 +3,7 @@
 import { subscribe } from "../core/events.js";
 import { getJson, userName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
+import { showStatuses } from "./statuses.js";
 
 const TYPING_MS = 6000;
 
@@ -29,6 +30,7 @@ function showWhoIsOnline() {
     for (const node of records.flatMap((record) => [...record.addedNodes])) {
       if (node instanceof HTMLElement) {
         mark(node);
+        showStatuses(node);
       }
     }
   }).observe(document.body, { childList: true, subtree: true });

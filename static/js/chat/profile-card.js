@@ -1,11 +1,11 @@
 // The card with somebody's profile, which a name or photo in a message opens.
 
+import { menuPosition } from "../core/geometry.js";
 import { request } from "../core/http.js";
 import { showNotice } from "../core/notice.js";
 import { showTimeOfDay } from "../core/times.js";
 import { parse } from "./message-elements.js";
 
-const MARGIN_PX = 8;
 // Bots and deleted accounts have no profile.
 const HEAD = '.message:not([data-shown-as], [data-former], [data-deleted], [data-author=""]) > .message-head';
 const MENTION = '[data-mention]:not([data-mention="channel"], [data-mention="here"], [data-mention="all"], [data-mention="everyone"])';
@@ -15,11 +15,9 @@ const card = document.getElementById("profile-card");
 let opener = null;
 
 function place() {
-  const { top, bottom, left, right } = opener.getBoundingClientRect();
-  const { offsetWidth: width, offsetHeight: height } = card;
-  const within = (position, most) => `${Math.max(MARGIN_PX, Math.min(position, most - MARGIN_PX))}px`;
-  card.style.left = within(document.dir === "rtl" ? right - width : left, innerWidth - width);
-  card.style.top = within(bottom + height + 2 * MARGIN_PX < innerHeight ? bottom + MARGIN_PX : top - height - MARGIN_PX, innerHeight - height);
+  const room = { width: innerWidth, height: innerHeight };
+  const { left, top } = menuPosition(opener.getBoundingClientRect(), card.getBoundingClientRect(), room, document.dir === "rtl");
+  card.style.inset = `${top}px auto auto ${left}px`;
 }
 
 async function open(element) {
@@ -46,9 +44,9 @@ async function open(element) {
 }
 
 document.addEventListener("click", ({ target }) => {
-  const name = target.closest(`${NAMES}, ${HEAD} > .avatar`);
+  const name = target.closest(`${NAMES}, ${HEAD} > :is(.avatar, .user-status)`);
   if (name && !name.closest("a")) {
-    open(name.matches(".avatar") ? name.nextElementSibling : name);
+    open(name.closest(".message-head")?.querySelector(".author") ?? name);
   } else if (target.closest("#profile-card a")) {
     card.hidePopover();
   }

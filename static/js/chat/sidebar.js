@@ -108,7 +108,7 @@ export class Sidebar extends EventTarget {
   }
 
   #markCurrent({ pathname }) {
-    for (const link of this.#root.querySelectorAll(".channel-link:not(.is-action)")) {
+    for (const link of this.#root.querySelectorAll("a.side-link")) {
       const isCurrent = link.dataset.id ? link.dataset.id === this.#chosen : link.pathname === pathname;
       link.ariaCurrent = isCurrent ? "page" : null;
     }

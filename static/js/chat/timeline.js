@@ -3,6 +3,7 @@
 import { isComposing, tr } from "../core/i18n.js";
 import { isPlainClick } from "../core/navigation.js";
 import { showNotice } from "../core/notice.js";
+import { addTask } from "../tasks/add-task.js";
 import { restore } from "./composer.js";
 import { Deletion } from "./deletion.js";
 import { hasDraft, readDraft, saveDraft } from "./drafts.js";
@@ -38,6 +39,7 @@ export class Timeline {
   #main;
   #reading;
   #thread = null; // the list in the side panel
+  #revealed = ""; // the id of the linked message, once it was in view
 
   /** `signal` aborts when `root` leaves the page. If the user `isWriting`, a linked message does not take the focus. */
   constructor(root, { navigation, signal, isWriting }) {
@@ -82,7 +84,7 @@ export class Timeline {
       attempt(() => this.#openPanel(query.get("thread") ?? ""));
     } else {
       this.#closePanel();
-      if (document.activeElement.closest(".channels") || document.activeElement === document.body) {
+      if (document.activeElement.closest("#channels") || document.activeElement === document.body) {
         focusField();
       }
     }
@@ -124,9 +126,18 @@ export class Timeline {
     showWaiting(list, this.#channel, signal);
     this.#editor.resume(list);
     list.addEventListener("arrive", ({ detail }) => this.#announce(detail));
+    list.addEventListener("move", () => this.#forgetLink(list));
     addEventListener("pagehide", save, { signal });
     signal.addEventListener("abort", save);
     return list;
+  }
+
+  /** Take a linked message out of the address when the user has read on. A reload would lead back to it. */
+  #forgetLink({ thread, position: { visible } }) {
+    const id = new URLSearchParams(location.search).get("m");
+    if (id && id === this.#revealed && id.includes("-") === Boolean(thread) && visible.length && !visible.some(({ dataset }) => dataset.id === id)) {
+      this.#navigation.record(this.#path + (this.#panel.thread && `?thread=${this.#panel.thread}`), { replace: true });
+    }
   }
 
   #adoptThread() {
@@ -270,6 +281,7 @@ export class Timeline {
   /** Show a message among its neighbours, and a reply in its thread. */
   async #reveal(id, { isWriting = false } = {}) {
     const [thread, address] = [id.includes("-") ? id.split("-")[0] : "", location.href];
+    this.#revealed = "";
     if (thread) {
       await Promise.all([this.#openPanel(thread), this.#main.show(thread)]);
     } else if (this.#panel.thread || getComputedStyle(this.#main.root).visibility !== "visible") {
@@ -284,6 +296,7 @@ export class Timeline {
       showNotice(tr("This message has been deleted."));
       return;
     }
+    this.#revealed = id;
     message.classList.add("is-linked");
     if (!isWriting && !(thread && document.activeElement.matches("textarea") && document.activeElement.value)) {
       message.focus({ preventScroll: true });
@@ -291,10 +304,10 @@ export class Timeline {
   }
 
   async #perform(action, message, button) {
-    const { id } = message.dataset;
+    const [{ id }, link] = [message.dataset, message.querySelector(".message-time")];
     switch (action) {
       case "react": {
-        const emoji = button.dataset.emoji ?? await pickEmoji(button);
+        const emoji = button.dataset.emoji ?? await pickEmoji(message.querySelector(".message-tools") ?? message);
         return emoji && this.#changes.react(message, emoji);
       }
       case "pin":
@@ -308,7 +321,11 @@ export class Timeline {
       case "unread":
         return this.#reading.markUnread(id);
       case "copy":
-        return copy(message.querySelector(".message-time").href);
+        return copy(link.href, tr("Link copied"));
+      case "copy-text":
+        return copy(textOf(message), tr("Copied"));
+      case "task":
+        return addTask({ title: textOf(message), link: link.pathname + link.search });
       default:
         return document.dispatchEvent(new CustomEvent("chat-action", { detail: { action, message, button, channel: this.#channel } }));
     }
@@ -347,6 +364,12 @@ export class Timeline {
   }
 }
 
+/** Return the text of a message, or else the name of its first file. */
+function textOf(message) {
+  const file = message.querySelector(".message-files :is(bdi, .pictured)");
+  return message.querySelector(".message-text").innerText || file?.title || file?.textContent || "";
+}
+
 async function attempt(action) {
   try {
     await action();
@@ -355,8 +378,8 @@ async function attempt(action) {
   }
 }
 
-async function copy(link) {
-  await navigator.clipboard.writeText(link);
-  showNotice(tr("Link copied"));
+async function copy(text, confirmation) {
+  await navigator.clipboard.writeText(text);
+  showNotice(confirmation);
   setTimeout(noticeCloser(), NOTICE_MS);
 }

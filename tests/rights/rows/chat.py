@@ -192,6 +192,9 @@ OPEN_TO_USERS = [
     changes("POST /chat/(new name=new|direct people=newcomer)", USERS),
     changes('POST /api/v1/chat/channels {"name": "new"}', USERS),
     changes('POST /api/v1/chat/conversations {"people": ["newcomer"]}', USERS),
+    does("GET /chat/status", USERS),
+    does("POST /chat/status (text=Away|clear=1)", USERS),
+    does("LIVE channels:statuses", USERS),
     hears("chat", USERS, WRITE),
 ]
 

@@ -505,3 +505,90 @@ test("a member is added to a private channel, finds it and is removed", async (t
   await rune.press("Alt+ArrowDown");
   await rune.find("h1", "general");
 });
+
+test("frequent reactions take one click or key, and follow the user's habit", async (t) => {
+  const tab = await openChannels(t, "quick");
+  tab.hover(await message(tab, "in quick"));
+  await tab.click("React with 👍");
+  await hasReaction(tab, "👍 1", true);
+  for (const text of ["one", "two"]) {
+    await post(tab, text);
+    tab.fire(await message(tab, text), "contextmenu", {}, "MouseEvent");
+    await tab.click("React with 👀", "#message-menu");
+  }
+  await tab.shows(".reaction", ["👍 1", "👀 1", "👀 1"]);
+  await tab.reload();
+  await post(tab, "three");
+  tab.hover(await message(tab, "three"));
+  await tab.shows(".message-tools .quick-reaction", ["👍", "👀", "❤️"]);
+  await pressOnLast(tab, "3");
+  await hasReaction(tab, "❤️ 1", true);
+});
+
+test("a message becomes a task", async (t) => {
+  const tab = await openChannels(t, "chores");
+  const { url } = await say(tab.user, "chores", "Buy **milk**");
+  const sent = [];
+  tab.route(/from-message/, async ({ body }, send) => {
+    const response = await send();
+    sent.push([response.ok, body.get("title").trim(), body.get("link")]);
+    return response;
+  });
+  await choose(tab, "Buy milk", "Add to tasks");
+  await tab.find("[data-notice]", "Task added");
+  await eventually(() => assert.deepEqual(sent, [[true, "Buy milk", url]]));
+});
+
+test("a channel is read, muted and left in the sidebar while another one stays open", async (t) => {
+  const [owner, tab] = await meet(t, "side-owner", "side-member");
+  const chooseFor = async (state, action) => {
+    tab.fire(await tab.find(`#channels ${state}`, "side-owner"), "contextmenu", {}, "MouseEvent");
+    await tab.click(action, "#list-menu");
+  };
+  const reload = async () => {
+    await (await tab.import("js/core/notice.js")).allAnswered();
+    await tab.reload();
+  };
+  await tab.goto("/chat");
+  await post(owner, "news");
+  await chooseFor(".unread", "Mark as read");
+  await chooseFor("a", "Mute");
+  await reload();
+  await chooseFor(".is-muted:not(.unread)", "Leave channel");
+  await reload();
+  await tab.shows("#channels [data-id] .name, h1", ["general", "general"]);
+});
+
+test("others see a status at once, and it keeps its end when its text changes", async (t) => {
+  const [other, own] = await meet(t, "stan", "stella");
+  const endOf = async () => (await other.import("js/chat/statuses.js")).statusOf("stella").ends;
+  await own.write("«Set a status»«In a meeting»\n");
+  await other.shows(".message .user-status", ["📅"]);
+  await own.shows("dialog", []);
+  const ends = await endOf();
+  await own.click(/In a meeting/, "#channels");
+  await own.write("{End} <b>\n");
+  await other.click(await other.find(".message .author"));
+  await other.shows("#profile-card .user-status", [/^📅 In a meeting <b> \(until .*\d/]);
+  assert.ok(Math.abs(await endOf() - ends) < 1);
+  await other.goto("/chat/with/stella");
+  await other.shows("[data-status-of=stella]", ["📅", /In a meeting/]);
+  assert.deepEqual(other.requests.filter((url) => url.endsWith("/chat/status")), []);
+  await own.shows("dialog", []);
+  await own.click(/In a meeting/, "#channels");
+  await own.click("Clear now");
+  await other.shows("[data-status-of=stella]", ["", ""]);
+});
+
+test("formatting shows in a draft and in an edit", async (t) => {
+  const tab = await openChannels(t, "styles");
+  await tab.write("a **<b>**");
+  await tab.shows(".as-bold", ["<b>"]);
+  await tab.reload();
+  await tab.shows(".as-bold", ["<b>"]);
+  await tab.press("Enter");
+  await tab.shows(".as-bold", []);
+  await message(tab, "<b>");
+  await tab.press("ArrowUp");
+  await tab.shows(".message-editor .as-bold", ["<b>"]);
+});

@@ -80,7 +80,7 @@ class ChannelPageTests(ApiCase):
             answer = await self.ada.post("/chat/new", {**fields, "topic": "Kept", "private": "on"})
             self.assertEqual(answer.status, 400)
             self.assertRegex(answer.text, f'role="alert" id="problem">[^<]*{problem}')
-            self.assertRegex(answer.text, r'(?s)value="Kept".*name="private" checked')
+            self.assertRegex(answer.text, r'(?s)value="Kept".*name="private" value="on" checked')
         self.assertEqual(await self.sidebar(self.ada), {"general": 0})
 
     async def test_a_removed_member_sees_nothing_of_a_private_channel(self):

@@ -29,7 +29,7 @@ class ViewTests(MessagesCase):
         self.assertEqual(shown(page), [root.id, *replies[2:]])
         self.assertIn(">5 new<", page)
         await self.submit(ada, "/chat/threads/read", channel=GENERAL_ID, message=replies[-1])
-        self.assertNotIn("Mark as read", (await ada.get("/chat/threads")).text)
+        self.assertNotIn("Mark as read", (await ada.get("/chat/threads")).text.split("<main")[1])
 
     async def test_messages_are_saved_and_removed(self):
         (first, second), ada = await self.fill(2), await self.log_in("ada")

@@ -1,0 +1,111 @@
+"""Setting one's status, and the feed from which js/chat/statuses.js shows everybody's."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from datetime import datetime, time, timedelta, tzinfo
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.platform.cache import Cache
+from penncloud.services.chat.statuses import (
+    DEFAULT_EMOJI,
+    MAX_STATUS_CHARACTERS,
+    STATUS_ROW,
+    BadStatus,
+    Status,
+    Statuses,
+)
+from penncloud.web.chat._frame import frame_values
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import later_time, time_zone
+from penncloud.web.core.topics import Batch, Event, FullyStampedFeed
+
+_DURATIONS_S: Final = {"30m": 1800, "1h": 3600, "4h": 4 * 3600}
+_KEPT_BYTES: Final = 4_000_000
+_BYTES_PER_STATUS: Final = 400
+
+
+class StatusFeed(FullyStampedFeed):
+    """The data is {"after", "cursor", "statuses"}: the changes since `after`, or with "" all."""
+
+    rows = (STATUS_ROW.row(),)
+
+    def __init__(self, statuses: Statuses) -> None:
+        self._statuses = statuses
+        self._sent: Cache[str, Mapping[str, Status]] = Cache("chat_status_cursors", _KEPT_BYTES)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        new, old = await self._statuses.all(), self._sent.get(cursor)
+        data = _complete_data(new)
+        self._sent.put(data["cursor"], new, size_bytes=(len(new) + 1) * _BYTES_PER_STATUS)
+        if data["cursor"] == cursor:
+            return Batch([])
+        if old is not None:
+            changed = {x: new.get(x) for x in {*old, *new} if old.get(x) != new.get(x)}
+            data |= {"after": cursor, "statuses": changed}
+        return Batch([Event(data["cursor"], data)])
+
+
+def _complete_data(statuses: Mapping[str, Status]) -> dict[str, Any]:
+    cursor = hashlib.sha256(msgspec.json.encode(statuses)).hexdigest()[:12]
+    return {"after": "", "cursor": cursor, "statuses": statuses}
+
+
+def _end_time(choice: str, typed: str, zone: tzinfo, now: float) -> float | None:
+    """Return the Unix time for the fields `ends`, which can be a time, and `ends_at`. Raises WebError."""
+    if not choice:
+        return None
+    if choice in _DURATIONS_S:
+        return now + _DURATIONS_S[choice]
+    today = datetime.fromtimestamp(now, zone).date()
+    if days := {"today": 1, "week": 7 - today.weekday()}.get(choice):
+        # A second before midnight, which would be shown with the date of the next day.
+        return datetime.combine(today + timedelta(days), time(), zone).timestamp() - 1
+    return later_time("", typed if choice == "typed" else choice, zone, now)
+
+
+class _StatusPages(Pages):
+    async def show(self, request: WebRequest) -> bytes:
+        statuses = self._cloud.chat.statuses
+        if not request.wants_page:
+            return json_response(request, _complete_data(await statuses.all()))
+        return await self._page(request, await statuses.of(request.login.name))
+
+    async def change(self, request: WebRequest) -> bytes:
+        form, statuses, user = request.form(), self._cloud.chat.statuses, request.login.name
+        emoji, text = form.text("emoji", ""), form.text("text", "")
+        zone, now = time_zone(request), self._context.environment.now()
+        try:
+            if form.text("clear", ""):
+                await statuses.clear(user)
+            else:
+                ends = _end_time(form.text("ends", ""), form.text("ends_at", ""), zone, now)
+                await statuses.set(user, emoji, text, ends)
+        except (BadStatus, WebError) as error:
+            if not request.wants_page:
+                raise
+            return await self._page(request, Status(emoji, text), sentence(error))
+        if request.wants_page:
+            return see_other(request, "/chat/status?done=1")
+        return await self.show(request)
+
+    async def _page(self, request: WebRequest, own: Status | None, problem: str = "") -> bytes:
+        values = await frame_values(self._context, request) | {"is_place": False}
+        is_done = bool(request.query.text("done", ""))
+        return self._context.page(
+            request, "chat/status.html", **values, own=own, problem=problem, is_done=is_done
+        )
+
+
+def mount(app: Application, context: WebContext) -> None:
+    context.templates.globals["max_status_characters"] = MAX_STATUS_CHARACTERS
+    context.templates.globals["default_status_emoji"] = DEFAULT_EMOJI
+    pages = _StatusPages(context)
+    app.route("/chat/status")(pages.show)
+    app.route("/chat/status", methods=["POST"], errors={BadStatus: 422})(pages.change)
