@@ -4,6 +4,7 @@ suite_dav.py runs it in a network that has only loopback: `isolated_dav DIRECTOR
 """
 
 import ast
+import html
 import json
 import os
 import re
@@ -11,6 +12,8 @@ import subprocess
 import sys
 import tarfile
 from pathlib import Path
+from urllib.parse import urlencode, urljoin
+from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener
 from xml.etree import ElementTree
 
 from tests.interop.dav_servers import JUDGES, PASSWORD, SERVERS, USERS, send
@@ -114,6 +117,28 @@ def vdirsyncer(home, url):
     return _pytest(home, source, "tests/storage/dav", DAV_SERVER="tried", **login)
 
 
+def _exchange_tasks(url, use_app):
+    """Add a subtask in the pages. Return what the app sees of it, and what the pages show afterwards."""
+    opener = build_opener(ProxyHandler({}), HTTPCookieProcessor())
+    opener.addheaders = [("accept", "text/html")]
+
+    def visit(path, **fields):
+        if fields:
+            page = visit(path if path == "/login" else "/tasks")
+            fields["csrf"] = re.search('name="csrf" value="(.*?)"', page)[1]
+        with opener.open(urljoin(url, path), urlencode(fields).encode() or None) as answer:
+            return answer.read().decode()
+
+    visit("/login", name=USERS[0], password=PASSWORD)
+    parent = re.search('data-task=".*/tasks/(.*?)"', visit("/tasks"))[1]
+    visit("/calendar/tasks", title="Child", parent=parent, priority=1, reminder_date="2037-03-04")
+    in_app, in_pages = use_app(), []
+    for path, depth in re.findall('data-task="(.*?)" data-depth="(.)"', visit("/tasks")):
+        form = json.loads(html.unescape(re.search('name="opened" value="(.*?)"', visit(path))[1]))
+        in_pages.append([depth, form["title"], form["priority"], form["reminder_time"]])
+    return {"task in app": in_app, "tasks in pages": in_pages}
+
+
 def thunderbird(home, url):
     """Return what Thunderbird has found, and the titles and names on the server after its changes."""
     events, cards = f"calendars/{USERS[0]}/default/", f"addressbooks/{USERS[0]}/default/"
@@ -138,6 +163,7 @@ def thunderbird(home, url):
         for function in ("useCalendars", "useAddressBooks"):
             script = f"{actions}\nreturn {function}(...arguments);"
             found |= program.run(script, url, f"{USERS[0]}@lab.test", PASSWORD)
+        found |= _exchange_tasks(url, lambda: program.run(f"{actions}\nreturn useTasks();"))
     for path, protocol, report, data, line in (
         (events, "caldav", "calendar-query", "calendar-data", "SUMMARY"),
         (cards, "carddav", "addressbook-query", "address-data", "FN"),

@@ -64,7 +64,13 @@ class DavTests(SynchronousTestCase):
             {
                 "calendars": [["Calendar", "#3366cc", False]],
                 "events": ["Gone", "Old"],
-                "SUMMARY": ["Grüße\\, Köln", "Renamed", "Task"],
+                "task in app": ["Task", 1, "20370304T090000Z"],
+                "tasks in pages": [
+                    ["0", "Task", "0", ""],
+                    ["1", "Changed", "1", "09:00"],
+                    ["2", "Grandchild", "9", "11:45"],
+                ],
+                "SUMMARY": ["Changed", "Grandchild", "Grüße\\, Köln", "Renamed", "Task"],
                 "books": [
                     ["Contacts", False, ["Gone", "Old"]],
                     ["People at lab.test", True, ["ada", "admin", "alan", "grace"]],

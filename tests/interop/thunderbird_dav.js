@@ -1,8 +1,10 @@
 // What a user of Thunderbird does with calendars and contacts, through its own services.
 /* global Cc, Ci, ChromeUtils */
-/* exported useCalendars, useAddressBooks */
+/* exported useCalendars, useTasks, useAddressBooks */
 
 const { cal } = ChromeUtils.importESModule("resource:///modules/calendar/calUtils.sys.mjs");
+const { CalAlarm } = ChromeUtils.importESModule("resource:///modules/CalAlarm.sys.mjs");
+const { CalRelation } = ChromeUtils.importESModule("resource:///modules/CalRelation.sys.mjs");
 const { CalEvent } = ChromeUtils.importESModule("resource:///modules/CalEvent.sys.mjs");
 const { CalTodo } = ChromeUtils.importESModule("resource:///modules/CalTodo.sys.mjs");
 const { CardDAVUtils } = ChromeUtils.importESModule("resource:///modules/CardDAVUtils.sys.mjs");
@@ -45,6 +47,21 @@ async function useCalendars(url, user, password) {
     await calendar.addItem(item);
   }
   return { calendars, events: events.map((each) => each.title).sort() };
+}
+
+/** Returns the details of the task "Child", renames it, and adds a subtask of it. */
+async function useTasks() {
+  const calendar = cal.manager.getCalendars().find((each) => each.type === "caldav");
+  const items = () => calendar.getItemsAsArray(Ci.calICalendar.ITEM_FILTER_ALL_ITEMS, 0, null, null);
+  calendar.refresh();
+  const child = await until(async () => (await items()).find((each) => each.title === "Child"));
+  const parent = (await items()).find((each) => each.id === child.getRelations()[0].relId);
+  await calendar.modifyItem(Object.assign(child.clone(), { title: "Changed" }), child);
+  const task = Object.assign(new CalTodo(), { id: "grandchild", title: "Grandchild", priority: 9, dueDate: cal.createDateTime("20370305T120000Z") });
+  task.addRelation(Object.assign(new CalRelation(), { relId: child.id }));
+  task.addAlarm(Object.assign(new CalAlarm(), { action: "DISPLAY", related: Ci.calIAlarm.ALARM_RELATED_END, offset: cal.createDuration("-PT15M") }));
+  await calendar.addItem(task);
+  return [parent.title, child.priority, child.getAlarms()[0].alarmDate.icalString];
 }
 
 /** Finds the address books, and renames the contact "Old", deletes "Gone", and adds one. */

@@ -1,13 +1,16 @@
-"""The calendars of the sample cloud: that of a group with a public link, shares, rooms and invitations."""
+"""The calendars of the sample cloud: that of a group with a link, shares, rooms, invitations, tasks."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, time, timedelta
+from functools import partial
 
 from penncloud.cli.demo.team import TEAM
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import Alarm, Attendee, EventFields
+from penncloud.services.calendars.ical.todo_details import HIGH, MEDIUM
+from penncloud.services.calendars.tasks import TaskFields
 from penncloud.services.calendars.view import COLOR, SEPARATOR
 from penncloud.services.cloud import Cloud
 from penncloud.services.collections.collections import DEFAULT
@@ -52,6 +55,7 @@ async def add_shared_calendars(cloud: Cloud, people: Sequence[str]) -> None:
     await feature.editor.create(teaching, private)
     await feature.sharing.share(teaching, [ada], "read")
     await feature.sharing.share(await cloud.calendars.open(ada), [linus], "busy")
+    await _add_own_tasks(cloud, ada, today)
     group = await find_group(cloud.table, TEAM)
     if group is not None and ada in group.managers:
         await cloud.groups.update(TEAM, has_calendar=True)
@@ -67,3 +71,22 @@ async def add_shared_calendars(cloud: Cloud, people: Sequence[str]) -> None:
         )
         await feature.editor.create(team, meeting)
         await feature.sharing.set_link(team, "read")
+        for giver, title, days, assignee in (
+            (grace, "Review the poster", 1, ada),
+            (ada, "Back up the microscope data", 3, linus),
+        ):
+            if {giver, assignee} <= set(group.members) - set(group.readers):
+                fields = TaskFields(title, due=at(days, 0).date(), assignee=assignee)
+                await feature.tasks.create(await cloud.calendars.open(giver, team.key), fields)
+
+
+async def _add_own_tasks(cloud: Cloud, user: str, midnight: datetime) -> None:
+    add = partial(cloud.feature(CalendarsFeature).tasks.create, await cloud.calendars.open(user))
+    today = midnight.date()
+    await add(TaskFields("Return the library books", due=today - timedelta(1)))
+    await add(TaskFields("Send the travel receipts", "Hotel and train", today, priority=MEDIUM))
+    await add(TaskFields("Water the plants", due=today + timedelta(2), rule="FREQ=WEEKLY"))
+    due, reminder = today + timedelta(5), midnight + timedelta(days=4, hours=9)
+    parent = await add(TaskFields("Submit the proposal", due=due, priority=HIGH, reminder=reminder))
+    for title in ("Write the summary", "Collect the signatures"):
+        await add(TaskFields(title, parent=parent.uid))

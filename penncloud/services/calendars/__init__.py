@@ -5,12 +5,12 @@ Enter at `calendars`, which opens a `view` of one calendar with a user's right. 
 
 One calendar
 - `time_index`, `word_index`, `search`, `busy`: finding events, and busy times
-- `editing`, `tasks`, `undo`: changes by pages and the API
+- `editing`, `tasks`, `subtasks`, `undo`: changes by pages and the API
 - `importing`, `subscriptions`, `feeds`, `birthdays`: events from files, other servers and contacts
 
 Other people
 - `sharing`: shares and public links
-- `scheduling/`, `preferences`: invitations, answers and rooms; the calendars that they use
+- `scheduling/`, `preferences`: invitations, answers, rooms and assigned tasks; the calendars that they use
 - `event_notes`, `notes_index`: documents that are shared with the people of an event
 - `reminders`, `reader_reminders`, `notifications`: alarms; those of readers; the kinds of notifications
 

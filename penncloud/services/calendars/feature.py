@@ -33,7 +33,7 @@ from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.scheduling.dispatch import SENDING
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
-from penncloud.services.calendars.search import EVENT, EventSearch
+from penncloud.services.calendars.search import EVENT, TASK, EventSearch
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.tasks import Tasks
@@ -51,7 +51,7 @@ class CalendarsFeature(Feature):
     group_switch = "has_calendar"
     has_pages = True
     is_purged_by_owner = True
-    result_kinds = (EVENT,)
+    result_kinds = (EVENT, TASK)
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
@@ -64,7 +64,7 @@ class CalendarsFeature(Feature):
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)
-        self.tasks = Tasks(common.environment)
+        self.tasks = Tasks(common)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
         self.reminders = Reminders(common, self.calendars, common.offered(NoticeSender))
@@ -76,7 +76,7 @@ class CalendarsFeature(Feature):
         )
 
     def notification_source(self) -> Source:
-        return CalendarNotifications(self.calendars)
+        return CalendarNotifications(self.calendars, self._common.cluster.domain)
 
     def offers(self) -> Sequence[object]:
         return self.scheduling.reception, Birthdays(self.calendars), self._audiences
@@ -117,7 +117,7 @@ class CalendarsFeature(Feature):
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        return await self._search.find(user, query, limit=limit, after=after)
+        return await self._search.find(user, query, limit=limit, after=after, kind=kind)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         if is_member:

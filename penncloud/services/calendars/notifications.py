@@ -13,10 +13,13 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
+from penncloud.services.calendars.ical.todo_details import assignees_of
+from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, event_url
 from penncloud.services.collections.collections import Collection
 
-REMINDER: Final = Kind("reminder", tr("Reminders of events"), is_mailed=False)
+REMINDER: Final = Kind("reminder", tr("Reminders of events and tasks"), is_mailed=False)
+ASSIGNED: Final = Kind("task", tr("Tasks assigned to you"))
 SHARED: Final = Kind("calendar_share", tr("Calendars shared with you"))
 INVITATION: Final = Kind("invitation", tr("Invitations to events, and their changes"))
 ANSWER: Final = Kind("invitation_answer", tr("Answers to your invitations"), is_mailed=False)
@@ -37,18 +40,29 @@ def problem_key(cause: str, shared: Collection | None) -> str:
     return f"{FEATURE}/{place}/{cause}"
 
 
-def reminder_key(view: CalendarView[BusyTimes], item: Item, digest: str) -> str:
+def reminder_key(view: CalendarView[BusyTimes], name: str, digest: str) -> str:
     """Return a key that ends with the name of the object, unless that is too long."""
     key = f"{FEATURE}/{REMINDER.name}/{_digest(view.owner, view.collection.id)}/{digest}/"
-    return key + item.name if len((key + item.name).encode()) <= _MAX_KEY_BYTES else key
+    return key + name if len((key + name).encode()) <= _MAX_KEY_BYTES else key
+
+
+def assignment_keys(view: CalendarView[BusyTimes], name: str) -> tuple[str, str]:
+    """Return the key for the assignment that a view has just stored, and the prefix of all of that task.
+
+    They have the form of a reminder's, for which version 0.5 checks the right, too.
+    """
+    task = _digest(ASSIGNED.name, name)
+    key = reminder_key(view, name, f"{task}-{view.collection.sequence}")
+    return key, reminder_key(view, "", task).removesuffix("/")
 
 
 @frozen
 class CalendarNotifications(Source):
     name = FEATURE
-    kinds = (REMINDER, INVITATION, ANSWER, SHARED)
+    kinds = (REMINDER, INVITATION, ANSWER, SHARED, ASSIGNED)
 
     _calendars: Calendars
+    _domain: str
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
@@ -61,15 +75,31 @@ class CalendarNotifications(Source):
             if not view.can_read:
                 own = [each for each in own if each.kind == SHARED.name]
             items = await view.get_many(sorted(set(names.values()) - {""}))
-            visible = {"", *(item.name for item in items if not item.is_masked)}
-            found += [each for each in own if names[each.key] in visible]
+            visible = {item.name: item for item in items if not item.is_masked}
+            found += [
+                each
+                for each in own
+                if not names[each.key] or self._applies(each, user, visible.get(names[each.key]))
+            ]
             rows += [CALENDAR_ROWS.row(view.owner)] if own else []
         return Current(found, len(found), rows)
+
+    def _applies(self, notification: Notification, user: str, item: Item | None) -> bool:
+        """One about a task ends when that is done, or is given to somebody else."""
+        if item is None or not _is_of_task(notification):
+            return item is not None
+        is_assigned = user in assignees_of(item.content, self._domain)
+        return not is_done(item.content) and (is_assigned or notification.kind != ASSIGNED.name)
+
+
+def _is_of_task(notification: Notification) -> bool:
+    return notification.url.split("/")[3:4] == ["tasks"]
 
 
 def _object_in(view: CalendarView[BusyTimes], notification: Notification) -> str | None:
     """Return the name of a notification's object, "" if it has none, or None for another calendar."""
-    prefix, path = event_url(view, ""), notification.url.partition("?")[0]
+    path = notification.url.partition("?")[0]
+    prefix = event_url(view, "", action="tasks" if _is_of_task(notification) else "events")
     name = unquote(path.removeprefix(prefix)) if path.startswith(prefix) else None
     if not notification.key.startswith(_BY_KEY):
         return name

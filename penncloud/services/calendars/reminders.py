@@ -37,6 +37,7 @@ from penncloud.services.calendars.ical.fields import answers_of
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import DAY_S, wall_clock, zone_of
+from penncloud.services.calendars.ical.todos import due_of, is_done
 from penncloud.services.calendars.notifications import REMINDER, reminder_key
 from penncloud.services.calendars.reader_reminders import (
     ReaderReminders,
@@ -161,18 +162,25 @@ class _Search:
         modified = 0.0 if is_ahead(item.modified, self.now) else item.modified
         async for occurrence, alarm in paced(view.environment, alarms):
             due_s = alarm.due_s(occurrence, self.zone)
+            is_task = occurrence.component.name == "VTODO"  # It is not over until it is done.
             if due_s > self.now:
                 self.next_s = min(self.next_s, due_s)
             elif (
                 # An alarm that was past when it was stored, as in an import, is not sent.
                 due_s > max(self.oldest_s, modified - 2 * REMIND.delay_s, alarm.acknowledged_s)
-                and self.now < max(occurrence.span(self.zone)[1], due_s + _GRACE_S)
+                and (is_task or self.now < max(occurrence.span(self.zone)[1], due_s + _GRACE_S))
             ):
                 self.due.append(_Reminder(view, item, occurrence, alarm.is_mail, due_s))
 
     def _alarms(self, item: Item) -> Iterator[tuple[Occurrence, Alarm]]:
         content, series = item.content, item.content.series
         alarms = {id(each): alarms_of(each) for each in content.components}
+        if content.kind == "VTODO" and is_done(content):
+            return
+        if content.kind == "VTODO" and not written(content):
+            for alarm in alarms[id(content.main)]:
+                if isinstance(alarm.trigger, datetime):
+                    yield Occurrence(content.main, alarm.trigger, alarm.trigger), alarm
         occurrences = iter(written(content))
         if series.repeats:
             triggers = [each.trigger for some in alarms.values() for each in some]
@@ -246,9 +254,11 @@ class Reminders:
         period = None if reminder.is_mail else period_of(moment, moment, when)
         when = period.written if period else when
         when = tr("Due {time}", time=when) if is_task else when
+        if is_task and due_of(reminder.item.content) is None:
+            when, period = tr("No due date"), None
         url = event_url(view, reminder.item.name, occurrence.key)
         if is_task:
-            url = "/calendar?view=tasks"
+            url = event_url(view, reminder.item.name, action="tasks")
         elif occurrence.component.name != "VEVENT":
             url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
         if reminder.is_mail:
@@ -261,7 +271,7 @@ class Reminders:
             )
         else:
             key, text = (
-                reminder_key(view, reminder.item, reminder.digest),
+                reminder_key(view, reminder.item.name, reminder.digest),
                 Listed.of(filter(None, [when, place]), ", "),
             )
             await self._common.notifications.add(
@@ -271,7 +281,7 @@ class Reminders:
     async def _zone(self, user: str) -> tzinfo:
         settings = await self._common.notifications.settings(user)
         person = await self._common.people.get(user)
-        return find_zone(person.time_zone or settings.browser_zone) or UTC
+        return find_zone(person.time_zone or settings.browser_zone) or person.zone
 
 
 def _when(occurrence: Occurrence, zone: tzinfo) -> str:

@@ -1,4 +1,4 @@
-"""Events in the search of the whole cloud. Those nearest to today come first."""
+"""Events and tasks in the search of the whole cloud. Events near today and open tasks come first."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
@@ -22,12 +22,16 @@ from penncloud.services.base.text_index.query import BadQuery, SearchQuery, snip
 from penncloud.services.base.text_index.segments import TermRange
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
-from penncloud.services.calendars.ical.times import zone_of
+from penncloud.services.calendars.ical.times import instant, zone_of
+from penncloud.services.calendars.tasks import Task
+from penncloud.services.calendars.time_index import first_tasks, has_task_index
 from penncloud.services.calendars.view import CalendarView, Item, event_title, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
 
 EVENT: Final = ResultKind("event", tr("Events"), "calendar")
+TASK: Final = ResultKind("task", tr("Tasks"), "tasks")
+MAX_SEARCHED_TASKS: Final = 1000  # of the open ones in a calendar, and of those that are done
 _MAX_CHECKED: Final = 200  # objects that one page reads
 _MAX_TEXT_CHARACTERS: Final = 20_000
 # If one word is in fewer events, reading these is faster than looking up the other words.
@@ -62,7 +66,9 @@ class EventSearch:
         self._calendars = calendars
         self._kept: Cache[Hashable, _Candidates] = Cache("event_search", _KEPT_BYTES)
 
-    async def find(self, user: str, query: SearchQuery, *, limit: int, after: str) -> Found:
+    async def find(
+        self, user: str, query: SearchQuery, *, limit: int, after: str, kind: ResultKind = EVENT
+    ) -> Found:
         if after and not (after.isdecimal() and len(after) < 9):
             raise BadQuery(tr("This position in the results is invalid."))
         if query.filters or not (ranges := tuple(query.ranges)):
@@ -74,10 +80,13 @@ class EventSearch:
         position, results, found = int(after or 0), list[Result](), list[_Candidates]()
         end, ordered_at = position + _MAX_CHECKED, now - now % _KEPT_S
         ordered: Iterator[tuple[float, int, str]] = iter(())
+        candidates, result_of = (
+            (self._tasks, _task_result) if kind is TASK else (self._candidates, _result)
+        )
         while position < (stop := min(end, position + limit - len(results))):
             # One more tells whether a page follows.
             if not found or any(each.lacks(stop + 1) for each in found):
-                lookups = (self._candidates(view, ranges, ordered_at, stop + 1) for view in views)
+                lookups = (candidates(view, ranges, ordered_at, stop + 1) for view in views)
                 found = await gather_limited(8, lookups)
                 lists = (zip(x.distances, repeat(i), x.names) for i, x in enumerate(found))
                 ordered = islice(heapq.merge(*lists), position, None)
@@ -86,7 +95,7 @@ class EventSearch:
             items = await _read(views, some)
             for number, name in some:
                 item = items.get((number, name))
-                if item and (result := _result(views[number], item, query, now, person.zone)):
+                if item and (result := result_of(views[number], item, query, now, person.zone)):
                     results.append(result)
             position += len(some)
         has_more = position < sum(len(each.names) for each in found)
@@ -107,6 +116,34 @@ class EventSearch:
             size_bytes = _HIT_BYTES * len(texts) + sum(map(len, texts))
             self._kept.put(key, found, version, size_bytes=size_bytes)
         return found
+
+    async def _tasks(
+        self, view: CalendarView[Read], ranges: tuple[TermRange, ...], now: float, wanted: int
+    ) -> _Candidates:
+        """The index by words does not tell tasks from events, so its hits are compared with the lists."""
+        key, version = (view.user, view.key), (view.collection.id, view.token)
+        if (tasks := self._kept.get(key, version)) is None:
+            tasks = await _listed_tasks(view)
+            self._kept.put(key, tasks, version, size_bytes=_HIT_BYTES * len(tasks.names))
+        if not tasks.names:
+            return tasks
+        # If the words have more hits, checking each task is faster.
+        limit = min(MAX_HITS, _FEW_HITS * len(tasks.names))
+        found, is_complete = await _with_all(view, ranges, now, limit)
+        ranks = zip(tasks.names, tasks.distances, strict=True)
+        return _ordered({name: rank for name, rank in ranks if name in found or not is_complete})
+
+
+async def _listed_tasks(view: CalendarView[Read]) -> _Candidates:
+    """Return tasks with their positions in the lists as distances."""
+    ranks: dict[str, float] = {}
+    for are_done in (False, True):
+        if has_task_index(view.collection):
+            names = await first_tasks(view.stored(), MAX_SEARCHED_TASKS, are_done=are_done)
+        else:
+            names = [x.name for x in await view.tasks(MAX_SEARCHED_TASKS, are_done=are_done)]
+        ranks |= {name: rank for rank, name in enumerate(names, are_done * MAX_SEARCHED_TASKS)}
+    return _ordered(ranks)
 
 
 async def _look_up(
@@ -152,13 +189,35 @@ async def _read(
     return {(i, x.name): x for i, items in zip(numbers, found, strict=True) for x in items}
 
 
+def _matches(item: Item, kind: str, query: SearchQuery) -> bool:
+    if item.is_masked or item.content.kind != kind:
+        return False
+    return query.is_in("\n".join(texts_of(item.content))[:_MAX_TEXT_CHARACTERS])
+
+
+def _task_result(
+    view: CalendarView[Read], item: Item, query: SearchQuery, _now: float, zone: tzinfo
+) -> Result | None:
+    if not _matches(item, "VTODO", query):
+        return None
+    task = Task.of(view, item)
+    place = [view.shown_title, trc("task", "Done")] if task.is_done else [view.shown_title]
+    return Result(
+        TASK.name,
+        task.title or translate(tr("Untitled")),
+        event_url(view, item.name, action="tasks"),
+        snippet(task.component.text("DESCRIPTION")[:_MAX_TEXT_CHARACTERS], query),
+        " · ".join(map(translate, place)),
+        instant(task.due, zone) if task.due else None,
+        task.due.isoformat() if task.due and not zone_of(task.due) else "",
+    )
+
+
 def _result(
     view: CalendarView[Read], item: Item, query: SearchQuery, now: float, zone: tzinfo
 ) -> Result | None:
     content = item.content
-    if item.is_masked or content.kind != "VEVENT":
-        return None
-    if not query.is_in("\n".join(texts_of(content))[:_MAX_TEXT_CHARACTERS]):
+    if not _matches(item, "VEVENT", query):
         return None
     shown = content.find("")
     with suppress(TooManyRepetitions):

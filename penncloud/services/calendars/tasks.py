@@ -1,4 +1,4 @@
-"""Listing, adding, changing and ticking off tasks. What is not changed stays as an app has written it."""
+"""Adding, changing and ticking off tasks. What is not changed stays as an app has written it."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ import msgspec
 from attrs import frozen
 from msgspec import UNSET, UnsetType
 
-from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.scheduling.long_work import paced, paced_sorted
-from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos
-from penncloud.services.calendars.ical.components import Component, Property, new_calendar
+from penncloud.services.calendars.ical.components import (
+    Component,
+    Property,
+    new_calendar,
+    text_property,
+)
+from penncloud.services.calendars.ical.fields import person_property
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import without_gaps
 from penncloud.services.calendars.ical.series_changes import rebuilt, set_rule
@@ -29,6 +32,7 @@ from penncloud.services.calendars.ical.times import (
     time_property,
     time_text,
 )
+from penncloud.services.calendars.ical.todo_details import set_assignee, set_reminder
 from penncloud.services.calendars.legacy import with_short_months
 from penncloud.services.calendars.view import (
     BusyTimes,
@@ -39,6 +43,8 @@ from penncloud.services.calendars.view import (
     name_for,
 )
 from penncloud.services.collections.collections import BadObject, new_uid
+from penncloud.services.common import Common
+from penncloud.services.identity.groups import find_group
 
 MAX_LISTED_TASKS: Final = 500
 
@@ -48,13 +54,17 @@ class BadTask(BadObject):
 
 
 class TaskFields(msgspec.Struct, frozen=True):
-    """`rule` is the value of RRULE, or ""."""
+    """`rule` is the value of RRULE, or "". `parent` is a UID, `assignee` a user or "", and `link` a URL."""
 
     title: str | UnsetType = UNSET
     notes: str | UnsetType = UNSET
     due: Time | UnsetType | None = UNSET
     rule: str | UnsetType = UNSET
     link: str | UnsetType = UNSET
+    priority: int | UnsetType = UNSET
+    parent: str | UnsetType = UNSET
+    assignee: str | UnsetType = UNSET
+    reminder: datetime | UnsetType | None = UNSET
 
 
 @frozen
@@ -82,6 +92,11 @@ class Task:
         """Tells the occurrences of a repeating task apart."""
         return time_text(self.due) if self.due and self.item.content.series.repeats else ""
 
+    @property
+    def is_last(self) -> bool:
+        """Whether no further occurrence follows."""
+        return len(todos.open_occurrences(self.item.content)) < 2
+
     def due_s(self, zone: tzinfo) -> float:
         """Return the last moment at which it is not overdue."""
         if self.due is None:
@@ -93,27 +108,7 @@ class Task:
 class Tasks:
     """The methods that write raise what `CalendarView.put` raises."""
 
-    _environment: Environment
-
-    async def listed(
-        self, seen: Sequence[CalendarView[BusyTimes]], zone: tzinfo, *, are_done: bool
-    ) -> tuple[list[Task], bool]:
-        """Return the first open tasks, or those that were done last, and whether there are more."""
-        views = [each.require(Read) for each in seen if each.can_read and "VTODO" in each.kinds]
-        reads = (each.tasks(MAX_LISTED_TASKS + 1, are_done=are_done) for each in views)
-        found = [
-            Task.of(view, item)
-            for view, items in zip(views, await gather_limited(8, reads), strict=True)
-            async for item in paced(self._environment, items)
-            if not item.is_masked
-        ]
-
-        def position(task: Task) -> tuple[float, str]:
-            time_s = -todos.completed_s(task.item.content) if are_done else task.due_s(zone)
-            return time_s, task.component.text("CREATED")
-
-        ordered = await paced_sorted(self._environment, found, position)
-        return ordered[:MAX_LISTED_TASKS], len(ordered) > MAX_LISTED_TASKS
+    _common: Common
 
     async def open(self, view: CalendarView[BusyTimes], name: str) -> Task:
         """Raises NoSuchObject and NotAllowed."""
@@ -128,12 +123,14 @@ class Tasks:
         self, view: CalendarView[BusyTimes], fields: TaskFields, uid: str = ""
     ) -> Item:
         """Create a task, or return that with `uid`."""
-        uid = uid or new_uid(self._environment)
-        created = stamp_property("CREATED", self._environment.now())
+        uid = uid or new_uid(self._common.environment)
+        created = stamp_property("CREATED", self._common.environment.now())
         task = Component(
             "VTODO", [Property("UID", uid), created, Property("STATUS", "NEEDS-ACTION")]
         )
-        content = self._changed(CalendarObject.build(new_calendar([task])), fields)
+        content = await self._changed(
+            view.require(Edit), CalendarObject.build(new_calendar([task])), fields
+        )
         try:
             return await view.require(Edit).put(name_for(uid), content, "")
         except ObjectChanged:
@@ -143,14 +140,14 @@ class Tasks:
         view = task.view.require(Edit)
         if fields == TaskFields():
             return task.item
-        return await self._put(view, task, self._changed(task.item.content, fields))
+        return await self._put(view, task, await self._changed(view, task.item.content, fields))
 
     async def set_done(self, task: Task, key: str, *, is_done: bool) -> Item:
         """`key` is the `Task.key` that the user has seen, so two ticks do not skip an occurrence."""
         view, content = task.view.require(Edit), task.item.content
         if is_done == task.is_done or (is_done and key != task.key):
             return task.item
-        now = self._environment.now()
+        now = self._common.environment.now()
         components = (
             todos.ticked(with_short_months(content), now) if is_done else todos.reopened(content)
         )
@@ -162,7 +159,28 @@ class Tasks:
         except ObjectChanged:
             raise ObjectChanged(tr("the task has been changed meanwhile")) from None
 
-    def _changed(self, old: CalendarObject, fields: TaskFields) -> CalendarObject:
+    async def members(self, view: CalendarView[BusyTimes]) -> Sequence[str]:
+        """Return those to whom the user can assign a task. Only members may know who is in a group."""
+        group = await find_group(self._common.table, view.owner) if view.is_of_group else None
+        return group.members if group and view.user in group.members else ()
+
+    async def _assign(self, view: CalendarView[Edit], draft: CalendarObject, user: str) -> None:
+        domain, line = self._common.cluster.domain, None
+        if user:
+            if user not in await self.members(view):
+                raise BadTask(tr("a task can be assigned only to a member of its group"))
+            if draft.is_private and user != view.user:
+                raise BadTask(tr("this task is private"))
+            name = (await self._common.people.get(user)).full_name
+            # Apps must not send invitations for it (RFC 6638, 7.1).
+            line = person_property("ATTENDEE", f"{user}@{domain}", name)
+            line = line.with_parameters(schedule_agent="NONE")
+        for task in _edited(draft):
+            set_assignee(task, line, domain)
+
+    async def _changed(
+        self, view: CalendarView[Edit], old: CalendarObject, fields: TaskFields
+    ) -> CalendarObject:
         if fields.title is not UNSET and not fields.title.strip():
             raise BadTask(tr("a task needs a title"))
         due = todos.due_of(old) if fields.due is UNSET else fields.due
@@ -172,24 +190,41 @@ class Tasks:
             draft = rebuilt(old, [each.copy() for each in old.components])
         else:
             draft = rebuilt(old, todos.rescheduled(old, due))
-        shown = todos.current(draft)
-        for name, text in (("SUMMARY", fields.title), ("DESCRIPTION", fields.notes)):
-            if text is not UNSET:
-                for each in (draft.main, shown.component if shown else draft.main):
-                    each.set_text(name, text.strip())
-        if fields.link is not UNSET:
-            draft.main.set(Property("URL", fields.link))
-        if fields.notes is not UNSET:
-            draft.main.remove("X-ALT-DESC")  # Apps would show it instead.
-        if fields.rule is UNSET:
-            return self._stamped(old, draft.components)
-        return self._stamped(old, [_with_rule(draft, fields.rule)])
+        _write_details(draft, fields)
+        if fields.assignee is not UNSET:
+            await self._assign(view, draft, fields.assignee)
+        if fields.rule is not UNSET:
+            draft = rebuilt(old, [_with_rule(draft, fields.rule)])
+        if fields.reminder is not UNSET:
+            set_reminder(draft, fields.reminder)
+        return self._stamped(old, draft.components)
 
     def _stamped(self, old: CalendarObject, components: list[Component]) -> CalendarObject:
         for task in [each for each in components if each not in old.components]:
             for name in ("DTSTAMP", "LAST-MODIFIED"):
-                task.set(stamp_property(name, self._environment.now()))
+                task.set(stamp_property(name, self._common.environment.now()))
         return rebuilt(old, components)
+
+
+def _edited(draft: CalendarObject) -> tuple[Component, Component]:
+    """Return the components of the series and of its next occurrence, which can be the same."""
+    shown = todos.current(draft)
+    return draft.main, shown.component if shown else draft.main
+
+
+def _write_details(draft: CalendarObject, fields: TaskFields) -> None:
+    priority = UNSET if fields.priority is UNSET else str(fields.priority or "")
+    texts = {"SUMMARY": fields.title, "DESCRIPTION": fields.notes, "PRIORITY": priority}
+    for task in _edited(draft):
+        for name, text in texts.items():
+            if text is not UNSET:
+                task.set_text(name, text.strip())
+    if fields.notes is not UNSET:
+        draft.main.remove("X-ALT-DESC")  # Apps would show it instead.
+    if fields.link is not UNSET:
+        draft.main.set(Property("URL", fields.link))
+    if fields.parent is not UNSET:
+        draft.main.set(text_property("RELATED-TO", fields.parent).with_parameters(reltype="PARENT"))
 
 
 def _with_rule(content: CalendarObject, rule: str) -> Component:

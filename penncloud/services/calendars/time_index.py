@@ -10,11 +10,12 @@ day. Each query reads those, until `legacy` has replaced them.
 
 Each task has a second entry: an open one by its due date, and any other by when it was done. Version 0.4
 writes no such entries, and each of its writes resets `Collection.index_level`. Lists then read all spans,
-until `legacy` has added the entries.
+until `legacy` has added the entries. A subtask also has an entry by its parent, unless version 0.5 wrote it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import date, timedelta, tzinfo
 from math import inf
 from typing import Final
@@ -22,7 +23,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from penncloud.services.base.records import json_of
+from penncloud.services.base.records import BYTES, json_of
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import overlaps
 from penncloud.services.calendars.ical.times import (
@@ -32,8 +33,9 @@ from penncloud.services.calendars.ical.times import (
     wall_clock,
     zone_of,
 )
+from penncloud.services.calendars.ical.todo_details import parent_of
 from penncloud.services.calendars.ical.todos import completed_s, due_of, is_done
-from penncloud.services.collections.collections import Collection
+from penncloud.services.collections.collections import Collection, etag_of
 from penncloud.services.collections.contents import Contents
 
 _CLASSES: Final = {"t0": 2 * DAY_S, "t1": 32 * DAY_S, "t2": 400 * DAY_S}
@@ -45,6 +47,8 @@ ANY_DAY: Final = f"{ENDLESS}/0000"
 _MAX_DAYS: Final = 350
 _OPEN: Final = "k/open/"
 _DONE: Final = "k/done/"
+_PARENT: Final = "k/parent/"
+MAX_DUE_TASKS: Final = 100
 # Values of `Collection.index_level`.
 BEGUN: Final = 1
 COMPLETE: Final = 2
@@ -88,9 +92,11 @@ async def candidates(
     *,
     zone: tzinfo,
     kind: str,
+    due: Sequence[tuple[float, float]] = (),
 ) -> tuple[dict[str, bool], bool]:
     """Return the names of the objects that may be in a range, and for each whether that is certain.
 
+    The same request adds the first open tasks whose `task_key` is in each of the ranges `due`.
     The second result tells whether `legacy` has work to do.
     """
     found: dict[str, bool] = {}
@@ -100,7 +106,13 @@ async def candidates(
     low_s, high_s = start_s - DAY_S, end_s + DAY_S  # for floating times
     ranges = _ranges(low_s, high_s, ANY_DAY)
     day_ranges, days_beside = _anniversaries(start_s, end_s, zone)
-    async for key, name, span in contents.index_ranges(_SPAN, ranges + day_ranges):
+    heads = [(_open_key(first_s), _open_key(stop_s), MAX_DUE_TASKS) for first_s, stop_s in due]
+    lacks_days = bool(due) and not has_task_index(contents.collection)
+    async for key, name, value in contents.index_ranges(BYTES, ranges + day_ranges, heads=heads):
+        if key.startswith(_OPEN):
+            found[name] = False
+            continue
+        span = _SPAN.decode(value)
         lacks_days |= key == ENDLESS
         if kind not in ("", span.kind) or span.end_s < low_s or span.start_s > high_s:
             continue
@@ -130,11 +142,14 @@ def task_key(content: CalendarObject) -> str:
     if is_done(content):
         return f"{_DONE}{_FAR_S - int(completed_s(content)):011x}"
     due = due_of(content)
-    return f"{_OPEN}{_FAR_S + (int(instant(due)) if due else _FAR_S):011x}"
+    return _open_key(instant(due) if due else inf)
 
 
 def task_entries(content: CalendarObject) -> dict[str, bytes]:
-    return {task_key(content): b""} if content.kind == "VTODO" else {}
+    if content.kind != "VTODO":
+        return {}
+    parent = parent_of(content)
+    return {task_key(content): b""} | ({_parent_key(parent): b""} if parent else {})
 
 
 def has_task_index(collection: Collection) -> bool:
@@ -149,6 +164,18 @@ def marked_if_empty(collection: Collection) -> Collection:
 async def first_tasks(contents: Contents, limit: int, *, are_done: bool) -> list[str]:
     found = await contents.index_after(_DONE if are_done else _OPEN, "", limit)
     return [name for _, name, _ in found]
+
+
+async def child_names(contents: Contents, uid: str, limit: int) -> list[str]:
+    return [name for _, name, _ in await contents.index_after(_parent_key(uid), "", limit)]
+
+
+def _open_key(unix_s: float) -> str:
+    return _key(_OPEN.removesuffix("/"), unix_s)
+
+
+def _parent_key(uid: str) -> str:
+    return _PARENT + etag_of(uid.encode())
 
 
 def _ranges(low_s: float, high_s: float, last_key: str) -> list[tuple[str, str]]:

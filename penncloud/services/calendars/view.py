@@ -421,9 +421,21 @@ class CalendarView(Generic[_Checked_co]):
 
     async def occurrences(self, start_s: float, end_s: float, zone: tzinfo = UTC) -> list[Shown]:
         """Return the occurrences in a range in order, also cancelled ones. Raises TooManyRepetitions."""
-        environment, shown = self.environment, list[Shown]()
-        found = await self._candidates(start_s, end_s, zone, "VEVENT")
+        return (await self.occurrences_and_tasks(start_s, end_s, zone, ()))[0]
+
+    async def occurrences_and_tasks(
+        self, start_s: float, end_s: float, zone: tzinfo, due: Sequence[tuple[float, float]]
+    ) -> tuple[list[Shown], list[Item]]:
+        """Return `occurrences`, and with the same reads the first open tasks in each of the ranges `due`.
+
+        For these ranges, dates and floating times count as UTC.
+        """
+        environment, shown, tasks = self.environment, list[Shown](), list[Item]()
+        found = await self._candidates(start_s, end_s, zone, "VEVENT", due if self.can_read else ())
         async for item in self._read(found):
+            if item.content.kind == "VTODO":
+                tasks += [] if item.is_masked else [item]
+                continue
             async for each in paced(environment, item.content.occurrences(start_s, end_s, zone)):
                 shown.append(Shown(item, each, *each.span(zone)))
                 if len(shown) > MAX_OCCURRENCES:
@@ -433,7 +445,8 @@ class CalendarView(Generic[_Checked_co]):
                             limit=Number(MAX_OCCURRENCES, has_commas=True),
                         )
                     )
-        return await paced_sorted(environment, shown, lambda x: (x.start_s, x.end_s, x.item.name))
+        shown = await paced_sorted(environment, shown, lambda x: (x.start_s, x.end_s, x.item.name))
+        return shown, tasks
 
     async def put(
         self: CalendarView[Edit],
@@ -593,9 +606,16 @@ class CalendarView(Generic[_Checked_co]):
         return change
 
     async def _candidates(
-        self, start_s: float, end_s: float, zone: tzinfo, kind: str
+        self,
+        start_s: float,
+        end_s: float,
+        zone: tzinfo,
+        kind: str,
+        due: Sequence[tuple[float, float]] = (),
     ) -> dict[str, bool]:
-        found, lacks_days = await candidates(self._contents, start_s, end_s, zone=zone, kind=kind)
+        found, lacks_days = await candidates(
+            self._contents, start_s, end_s, zone=zone, kind=kind, due=due
+        )
         if lacks_days:
             await self._collections.jobs.report_change(self._collections.cleanup, self.owner)
         return found

@@ -72,20 +72,29 @@ class Contents:
                 yield key, name, codec.decode(value)
 
     async def index_ranges(
-        self, codec: Codec[_V], ranges: Sequence[tuple[str, str]], expected: int = PAGE_CELLS
+        self,
+        codec: Codec[_V],
+        ranges: Sequence[tuple[str, str]],
+        expected: int = PAGE_CELLS,
+        heads: Sequence[tuple[str, str, int]] = (),
     ) -> AsyncIterator[tuple[str, str, _V]]:
-        """Yield `index` for a few pairs of start and stop. One request reads `expected` entries of each."""
+        """Yield `index` for a few pairs of start and stop. One request reads `expected` entries of each.
+
+        `heads` are further ranges for that request, each with the most entries that it yields.
+        """
         index = INDEX.under(self.collection.id)
         spans = [index.since(start).before(stop) for start, stop in ranges]
-        limit = min(expected, PAGE_CELLS, MAX_SCAN_CELLS // len(spans))
-        loaded = await self._row.load([], [each.first(limit) for each in spans])
-        for span in spans:
+        limit = min(expected, PAGE_CELLS, MAX_SCAN_CELLS // (len(spans) + len(heads)))
+        limits = [limit] * len(spans) + [min(limit, most) for _, _, most in heads]
+        spans += [index.since(start).before(stop) for start, stop, _ in heads]
+        loaded = await self._row.load([], [x.first(y) for x, y in zip(spans, limits, strict=True)])
+        for number, span in enumerate(spans):
             page = loaded.page(span)
             while True:
                 for position, value in zip(page.keys(), page.values(), strict=True):
                     key, _, name = position.partition("\0")
                     yield key, name, codec.decode(value)
-                if not page.more:
+                if not page.more or number >= len(ranges):
                     break
                 page = await self._row.page(span.after(page[-1] if page else None), PAGE_CELLS)
 

@@ -16,6 +16,7 @@ from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import PreferencePages, SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
+from penncloud.web.calendars._task_rows import PRIORITIES
 from penncloud.web.calendars._tasks import TaskPages
 from penncloud.web.calendars._transfer import TransferPages
 from penncloud.web.calendars._typed import reminder_text
@@ -29,8 +30,10 @@ __all__ = ["EventLists", "mount"]
 def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     context.navigation.add(tr("Calendar"), "/calendar", icon="calendar")
+    context.navigation.add(tr("Tasks"), _results.TASKS_PATH, icon="tasks")
     context.events.add("calendars", CalendarsTopic(context.cloud))
     context.templates.globals["days_of_week"] = days_of_week
+    context.templates.globals["task_priorities"] = PRIORITIES
     context.templates.filters.update(
         calendar_color=color_of,
         calendar_path=calendar_path,

@@ -1,10 +1,11 @@
-"""The events of some days in the reader's zone, as the grids, the agenda and the home page show them."""
+"""The events and tasks of some days in the reader's zone, for the grids, the agenda and the home page."""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Hashable, Sequence
 from datetime import date, datetime, time, timedelta, tzinfo
+from math import inf
 from typing import Any, Final
 from urllib.parse import quote
 
@@ -15,6 +16,8 @@ from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import Number, as_sentence, reader_locale, tr, translate, trc
 from penncloud.platform.scheduling.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import valid_until
+from penncloud.services.base.rights import Read
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.links import meeting_of, without_meeting
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
@@ -26,6 +29,7 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
+from penncloud.services.calendars.tasks import Task
 from penncloud.services.calendars.view import (
     BusyTimes,
     CalendarView,
@@ -34,6 +38,7 @@ from penncloud.services.calendars.view import (
     event_title,
     event_url,
 )
+from penncloud.web.calendars._task_rows import ROW_BYTES, TaskRow, ordered, row_of
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000
@@ -185,6 +190,7 @@ class Listing:
     stop: date
     events: Sequence[Listed]
     problems: Sequence[str]
+    tasks: Sequence[TaskRow] = ()
 
     def by_day(self) -> list[tuple[date, list[Listed]]]:
         """Return the days that have events. An event of several days is on each of them, within the limit."""
@@ -199,22 +205,42 @@ class Listing:
         return sorted(days.items())
 
 
+_Contents = tuple[Sequence[Listed], Sequence[TaskRow]]
+
+
 class EventLists:
     """Keeps the events of each calendar until that changes. All calendars of an owner share a row."""
 
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._kept: Cache[Hashable, Sequence[Listed]] = Cache("event_lists", _KEPT_BYTES)
+        self._kept: Cache[Hashable, _Contents] = Cache("event_lists", _KEPT_BYTES)
+
+    async def today(self, user: str, zone: tzinfo, day: date, csrf: str) -> str:
+        """Render the part of the home page."""
+        context, views = self._context, await self._context.cloud.calendars.of(user)
+        listing = await self.between(views, day, day + timedelta(1), zone, today=day)
+        now_s = context.environment.now()
+        valid_until(min((x.due_s for x in listing.tasks if x.due_s >= now_s), default=inf))
+        now = datetime.fromtimestamp(now_s, zone)
+        return context.part("calendars/today.html", today=listing, now=now, csrf=csrf)
 
     async def between(
-        self, views: Sequence[CalendarView[BusyTimes]], first: date, stop: date, zone: tzinfo
+        self,
+        views: Sequence[CalendarView[BusyTimes]],
+        first: date,
+        stop: date,
+        zone: tzinfo,
+        today: date | None = None,
     ) -> Listing:
-        """Return the events of the calendars that are not hidden."""
+        """Return the events of the calendars that are not hidden.
+
+        With `today`, add the open tasks that are not assigned to others. Overdue ones count for today.
+        """
         problems: list[str] = []
 
-        async def read(view: CalendarView[BusyTimes]) -> Sequence[Listed]:
+        async def read(view: CalendarView[BusyTimes]) -> _Contents:
             try:
-                return await self._of_calendar(view, first, stop, zone)
+                return await self._of_calendar(view, first, stop, zone, today)
             except TooManyRepetitions as error:
                 problems.append(
                     as_sentence(
@@ -225,13 +251,13 @@ class EventLists:
                         )
                     )
                 )
-                return []
+                return [], []
 
         lists = await gather(read(x) for x in views if x.collection.count and not x.is_hidden)
-        invited = {x.copy_key for some in lists for x in some if x.is_invitation} - {""}
+        invited = {x.copy_key for some, _ in lists for x in some if x.is_invitation} - {""}
         found = await paced_sorted(
             self._context.environment,
-            [x for some in lists for x in some if x.is_invitation or x.copy_key not in invited],
+            [x for some, _ in lists for x in some if x.is_invitation or x.copy_key not in invited],
             lambda each: (each.start_s, not each.is_all_day),
         )
         if len(found) > MAX_SHOWN:
@@ -241,16 +267,31 @@ class EventLists:
                     limit=Number(MAX_SHOWN, has_commas=True),
                 )
             )
-        return Listing(first, stop, found[:MAX_SHOWN], problems)
+        tasks = ordered(row for _, rows in lists for row in rows)
+        return Listing(first, stop, found[:MAX_SHOWN], problems, tasks[:MAX_SHOWN])
 
     async def _of_calendar(
-        self, view: CalendarView[BusyTimes], first: date, stop: date, zone: tzinfo
-    ) -> Sequence[Listed]:
-        context, key = self._context, (view.user, view.key, first, stop, zone, reader_locale.get())
+        self,
+        view: CalendarView[BusyTimes],
+        first: date,
+        stop: date,
+        zone: tzinfo,
+        today: date | None,
+    ) -> _Contents:
+        context = self._context
+        key = view.user, view.key, first, stop, zone, today, reader_locale.get()
         version = view.collection.id, view.token, view.can_write, view.title, view.color
-        events = self._kept.get(key, version)
-        if events is None:
-            found = await view.occurrences(instant(first, zone), instant(stop, zone), zone)
+        contents = self._kept.get(key, version)
+        if contents is None:
+            due = _due_ranges(first, stop, zone, today) if today and today < stop else []
+            span = instant(first, zone), instant(stop, zone)
+            found, items = await view.occurrences_and_tasks(*span, zone, due)
+            rows = [
+                row_of(Task.of(view.require(Read), x), zone, color_of(view), context.cluster.domain)
+                async for x in paced(context.environment, items)
+            ]
+            since = first if today and today < first else date.min
+            tasks = [x for x in rows if since <= x.day < stop and x.concerns(view.user)]
             title = translate(view.shown_title)
             events = [
                 listed_of(
@@ -261,8 +302,16 @@ class EventLists:
             size_bytes = sum(
                 _LISTED_BYTES + 2 * len(each.grid_json) + len(each.meeting) for each in events
             )
-            self._kept.put(key, events, version, size_bytes=size_bytes)
-        return events
+            contents = events, tasks
+            self._kept.put(key, contents, version, size_bytes=size_bytes + ROW_BYTES * len(tasks))
+        return contents
+
+
+def _due_ranges(first: date, stop: date, zone: tzinfo, today: date) -> list[tuple[float, float]]:
+    """Overdue tasks have a range of their own, so that many of them do not displace those of today."""
+    start_s = min(instant(max(first, today), zone), instant(max(first, today)))
+    coming = start_s, max(instant(stop, zone), instant(stop))
+    return [coming] if today < first else [(-inf, start_s), coming]
 
 
 def _answer(context: WebContext, owner: str, event: Component) -> str:

@@ -10,6 +10,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calendars.subtasks import MAX_SUBTASKS
 from penncloud.services.calendars.undo import Step, undo
 from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
 from penncloud.services.collections.collections import (
@@ -23,8 +24,9 @@ from penncloud.web.core.application import Application, ErrorStatuses, json_resp
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import local_path
 
-TASKS_PATH: Final = "/calendar?view=tasks"
+TASKS_PATH: Final = "/tasks"
 ERRORS: Final[ErrorStatuses] = {
     NoSuchCollection: 404,
     NoSuchObject: 404,
@@ -70,8 +72,9 @@ def mount(app: Application, context: WebContext) -> None:
             steps = msgspec.json.decode(request.form().text("undo"), type=list[Step])
         except msgspec.DecodeError:
             steps = []
-        if not 0 < len(steps) <= 2:
+        if not 0 < len(steps) <= 2 * (MAX_SUBTASKS + 1):
             raise WebError(400, tr("There is nothing to undo."))
         cloud = context.cloud
         etag = await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
-        return done(request, tr("Undone"), None, etag=etag)
+        url = request.form().text("next", "")
+        return done(request, tr("Undone"), None, etag=etag, url=url and local_path(url))

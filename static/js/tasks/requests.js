@@ -1,7 +1,24 @@
 // Sends a change of tasks, and takes it back. The answers are those of web/calendars/_results.py.
 
 import { postForm, repeating } from "../core/http.js";
+import { tr } from "../core/i18n.js";
 import { act, showNotice } from "../core/notice.js";
+
+/** @typedef {{message: string, undo: string, url: string}} Result */
+
+/** @param {HTMLFormElement} form @param {HTMLElement | null} submitter */
+export const bodyOf = (form, submitter = null) => new URLSearchParams(/** @type {any} */ (new FormData(form, submitter)));
+
+/** @type {(url: string, body: URLSearchParams) => Promise<Result>} */
+export const send = (url, body) => repeating(() => postForm(url, body));
+
+/** @param {string} undo */
+const sendUndo = (undo) => undo && postForm("/calendar/undo", new URLSearchParams({ undo }));
+
+/** Tell what the server has done, and offer to take it back. @param {Result} result @param {() => void} onUndo */
+export function showResult({ message, undo }, onUndo) {
+  showNotice(message, undo && (() => act({ apply: onUndo, revert: onUndo, send: () => sendUndo(undo), text: tr("Undone") })));
+}
 
 /**
  * Show `text` with “Undo” at once, and send a form that can be repeated. Return whether the server has agreed.
@@ -18,12 +35,12 @@ export function change(url, body, text, show = () => {}) {
     revert: () => show(false),
     text,
     async send() {
-      const { message, undo } = await repeating(() => postForm(url, body));
+      const { message, undo } = await send(url, body);
       if (!undo) {
         showNotice(message);
       }
       return undo;
     },
-    undo: (/** @type {string} */ undo) => undo && postForm("/calendar/undo", new URLSearchParams({ undo })),
+    undo: sendUndo,
   });
 }

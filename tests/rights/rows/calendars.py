@@ -104,6 +104,11 @@ def build(world):
     _add_invitations(world)
     _add_reminders(world)
     _add_proposals(world)
+    for user in sorted(MEMBERS):
+        giver = EDITOR if user == MANAGER else MANAGER
+        world.send(
+            giver, f"POST /calendar/tasks calendar=$key&title=$secret&assignee={user}", GROUP
+        )
     world.send(ADMIN, 'PUT /api/v1/rooms/hall {"title": "Hall"}')
     feed = world.make(OWN, 'POST /api/v1/calendar-subscriptions {"url": "https://feed.test/a"}')
     world.define(OWN, feed=feed.find(r'"(?:key|id|calendar)":"([^"]+)'))
@@ -176,9 +181,13 @@ EVENTS = [
     sees(f"REPORT {DAV} ({QUERY}|{MULTIGET}|{sync(DATA)})", READ),
     sees("GET /public/calendars/$my_link(|.ics)", VISIT),
     finds("event"),
-    sees(f"GET (/calendar?view=tasks|{PAGE}/tasks/task-$event)", READ),
-    changes(f"POST {PAGE}/tasks/task-$event opened={{}}&title=New", EDIT),
-    changes(f"POST {PAGE}/tick/task-$event is_done=on", EDIT),
+    finds("task"),
+    sees(f"GET (/tasks|/tasks?list=$key|{PAGE}/tasks/task-$event)", READ),
+    changes(
+        f"POST {PAGE}/tasks/task-$event (opened={{}}&title=New|opened={{}}&calendar=default|delete=1)",
+        EDIT,
+    ),
+    changes(f"POST {PAGE}/tick/task-$event is_done=on(|&subtasks=1)", EDIT),
     does(f"POST {PAGE}/reminders/$event reminder=10", READ),
     sees(f"GET {PAGE}/edit/$event", EDIT),
     changes(f"POST {PAGE}/edit/$event opened=$opened&{FORM}", EDIT),
@@ -251,6 +260,7 @@ HOME = [
     does('PUT /api/v1/rooms/hall/shown {"shown": true}', USERS),
     changes('POST (/calendar/add title=New|/api/v1/calendars {"title": "New"})', HOLD),
     does("(OPTIONS|PROPFIND) /calendars/owner/own", HOLD),
+    changes("POST /tasks title=New", HOLD),
     changes("POST /tasks/from-message title=New&link=/mail/inbox/1", HOLD),
     changes("MKCALENDAR /calendars/owner/new", HOLD),
     changes(f"MKCOL /calendars/owner/new {make('c:calendar')}", HOLD),
@@ -264,6 +274,7 @@ HOME = [
 
 SECTIONS = [
     Section("news", (SHARED, GROUP), "calendars", NEWS),
+    Section("assignments", [GROUP], "calendars", [is_notified("task", READ)]),
     Section("shares", [SHARED], "calendars", SHARES),
     Section("events", (OWN, SHARED, BUSY, PRIVATE, GROUP, LEFT), "calendars", EVENTS),
     Section("calendar", (OWN, SHARED, BUSY, GROUP, LEFT), "calendars", CALENDAR),

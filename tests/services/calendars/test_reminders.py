@@ -64,6 +64,27 @@ class ReminderCase(NotificationCase):
         return sorted((round(x.time - 1_700_000_000), x.title) for x in found)
 
 
+class TaskTests(ReminderCase):
+    def task(self, *lines, uid="a"):
+        fixed = alarm(f";VALUE=DATE-TIME:{self.stamp(HOUR)}")
+        self.put(["BEGIN:VTODO", f"UID:{uid}", f"SUMMARY:{uid}", *lines, *fixed, "END:VTODO"])
+
+    def test_a_task_without_dates_reminds_until_it_is_done(self):
+        self.task()
+        self.task(uid="b")
+        self.task("STATUS:COMPLETED", uid="b")
+        self.until(2 * HOUR)
+        self.assertEqual(self.reminders(), [(HOUR, "a")])
+        self.assertEqual(self.news().notifications[0].url, "/calendar/default/tasks/a.ics")
+        self.task("STATUS:COMPLETED")
+        self.assertEqual(self.reminders(), [])
+
+    def test_an_overdue_task_reminds_after_an_outage(self):
+        self.task(f"DUE:{self.stamp(HOUR)}")
+        self.wait(3 * HOUR)
+        self.assertEqual(self.reminders(), [(3 * HOUR, "a")])
+
+
 class TimeTests(ReminderCase):
     def test_a_user_without_a_zone_gets_the_time_in_that_of_the_event(self):
         start = "DTSTART;TZID=Asia/Tokyo:20231115T120000"

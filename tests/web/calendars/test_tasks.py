@@ -14,7 +14,7 @@ from tests.harness.costs import CostCase
 from tests.services.calendars.case import component, event, ics
 from tests.web.calendars.test_pages import JSON, PagesCase
 
-LIST = "/calendar?view=tasks"
+LIST = "/tasks"
 TASK = "/calendar/default/tasks/one"
 OF_APP = "PRIORITY:1", "X-APPLE-SORT-ORDER:7", "RELATED-TO:parent", "CATEGORIES:Home"
 WEEKLY = "DTSTART;VALUE=DATE:20231119", "DUE;VALUE=DATE:20231120", "RRULE:FREQ=WEEKLY;COUNT=3"
@@ -28,8 +28,8 @@ class TaskCase(PagesCase):
 
     async def listed(self, query="", browser=None):
         """Return the headings, titles and due dates."""
-        page = (await (browser or self.browser).get(LIST + query)).text
-        part = page[page.index('id="task-list"') : page.index("data-notice")]
+        page = (await (browser or self.browser).get(f"{LIST}?{query}")).text
+        part = page[page.index('id="task-list"') : page.index('id="task-menu"')]
         pattern = r'<h2 class="[^"]*">(.*?)</h2>|class="title">(.*?)<|<time[^>]*>(.*?)<'
         return [html.unescape("".join(each)) for each in re.findall(pattern, part)]
 
@@ -65,7 +65,7 @@ class ListTests(TaskCase):
                 *("No due date", "<b>some day"),
             ],
         )
-        self.assertEqual(await self.listed("&done=1"), ["Done", "over"])
+        self.assertEqual(await self.listed("done=1"), ["Done", "over"])
 
     async def test_a_task_is_added_once_and_that_can_be_undone(self):
         await self.browser.get(LIST)
@@ -76,6 +76,18 @@ class ListTests(TaskCase):
         await self.undo(added)
         self.assertEqual(await self.listed(), [])
 
+    async def test_forms_without_scripts_return_to_their_page(self):
+        await self.task()
+        await self.listed()
+        for page, target in (("/tasks?view=today", "/tasks?view=today"), ("//other.test", "/")):
+            answer = await self.browser.post("/calendar/default/tick/one", {"next": page})
+            self.assertEqual(answer.header("location"), target)
+        self.assertIn('name="undo"', (await self.browser.post(TASK, {"delete": "1"})).text)
+
+    async def test_the_address_of_the_previous_release_leads_here(self):
+        answer = await self.browser.get("/calendar?view=tasks&done=1")
+        self.assertEqual(answer.header("location"), "/tasks?done=1")
+
     async def test_bad_fields_get_a_reason(self):
         await self.task()
         for fields, reason in (
@@ -83,6 +95,10 @@ class ListTests(TaskCase):
             ({"due_date": "soon"}, "such as 2027-01-31"),
             ({"due_time": "10:00"}, "such as 2027-01-31"),
             ({"repeat": "daily"}, "needs a due date"),
+            ({"priority": "11"}, "one of the priorities"),
+            ({"reminder_date": "soon"}, "day of the reminder"),
+            ({"reminder_date": "2023-11-14"}, "has passed"),
+            ({"assignee": "grace"}, "member of its group"),
         ):
             answer = await self.edit(**fields)
             self.assertEqual(answer.status, 400)
@@ -128,7 +144,7 @@ class ChangeTests(TaskCase):
         await self.task("DUE;TZID=America/New_York:20231120T090000", *OF_APP, *alarm)
         await self.edit(title="Taxes", due_date="2023-11-21")
         await self.tick()
-        self.assertEqual(await self.listed("&done=1"), ["Done", "Taxes", "2023-11-21 15:00"])
+        self.assertEqual(await self.listed("done=1"), ["Done", "Taxes", "2023-11-21 15:00"])
         changed = "DUE;TZID=America/New_York:20231121T090000", "DATE-TIME:20231121T140000Z"
         for line in (*OF_APP, *changed, "STATUS:COMPLETED", "COMPLETED:20231114T"):
             self.assertIn(line, await self.data())
@@ -224,6 +240,8 @@ class MessageTests(TaskCase):
         added = await self.add()
         self.assertIn("already", (await self.add()).text)
         self.assertEqual(await self.listed(), ["No due date", "Budget 2024"])
+        url = re.search('data-task="(.*?)"', (await self.browser.get(LIST)).text)[1]
+        self.assertIn('href="/mail/inbox/1"', (await self.browser.get(url)).text)
         await self.undo(added)
         self.assertEqual(await self.listed(), [])
 

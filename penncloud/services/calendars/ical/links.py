@@ -52,6 +52,11 @@ def write_attachments(event: Component, wanted: Sequence[Attachment], shown: Com
     ]
 
 
+def link_of(component: Component) -> str:
+    """Return the web address in its URL (RFC 5545, 3.8.4.6), or ""."""
+    return next(map(_web_address, component.all("URL")), "")
+
+
 def meeting_of(event: Component) -> str:
     """Return the web address of the meeting room, or ""."""
     lines = (line for line in event.properties if line.name in _MEETINGS)

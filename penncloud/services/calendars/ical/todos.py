@@ -122,6 +122,11 @@ def change_rule(task: Component, change: Callable[[str, Time], str], start: Time
         task.set(rules[0]._replace(value=change(rules[0].value, start)))
 
 
+def is_at_place(alarm: Component) -> bool:
+    """The time of an alarm at a place is only a placeholder (RFC 9074, 8)."""
+    return bool(alarm.get("PROXIMITY") or alarm.get("X-APPLE-PROXIMITY"))
+
+
 def _set_due(task: Component, shown: Occurrence | None, due: Time | None, *, repeats: bool) -> None:
     task.remove("DURATION")
     if due is None:
@@ -164,9 +169,7 @@ def _like(model: Time, value: Time) -> Time:
 def _shift_alarms(task: Component, length_s: float) -> None:
     """Move the alarms at fixed times, which Apple's apps write, along with their task."""
     for alarm in task.named("VALARM"):
-        # The time of an alarm at a place is only a placeholder (RFC 9074, 8).
-        is_at_place = alarm.get("PROXIMITY") or alarm.get("X-APPLE-PROXIMITY")
-        if (trigger := alarm.get("TRIGGER")) and not is_at_place:
+        if (trigger := alarm.get("TRIGGER")) and not is_at_place(alarm):
             with suppress(BadCalendarData):
                 moved = stamp_property("", instant(parse_time(trigger.value), UTC) + length_s)
                 alarm.set(trigger._replace(value=moved.value))

@@ -28,6 +28,7 @@ from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
+from penncloud.services.calendars.scheduling.assignments import tell_assignees
 from penncloud.services.calendars.scheduling.availability import Availability
 from penncloud.services.calendars.scheduling.dispatch import (
     MAX_PENDING_BYTES,
@@ -191,6 +192,7 @@ class Scheduling:
 
     async def follow(self, change: Change) -> None:
         await self.notes_rights.follow(change)
+        await tell_assignees(self._common, change)
         content = change.new or (change.old and change.old.content)
         if not change.operations or not content:
             return

@@ -1,0 +1,104 @@
+"""The priority, parent, assignees and reminder of a task. Writing one leaves all other lines as they are."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, tzinfo
+from typing import Final
+
+from penncloud.services.calendars.ical.alarms import MAX_ALARMS, MAX_LEAD_DAYS, alarms_of
+from penncloud.services.calendars.ical.components import Component, Property
+from penncloud.services.calendars.ical.fields import written_address
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.times import (
+    duration_text,
+    stamp_property,
+    wall_clock,
+    zone_of,
+)
+from penncloud.services.calendars.ical.todos import current, is_at_place
+from penncloud.services.formats.addresses import comparable
+
+# The values that apps with three levels write (RFC 5545, 3.8.1.9).
+HIGH: Final = 1
+MEDIUM: Final = 5
+LOW: Final = 9
+MAX_ASSIGNEES: Final = 20
+_LEVELS: Final = dict.fromkeys("1234", HIGH) | {"5": MEDIUM} | dict.fromkeys("6789", LOW)
+
+
+def priority_of(task: Component) -> int:
+    """Return one of the three levels, or 0."""
+    return _LEVELS.get(task.word("PRIORITY").lstrip("+0"), 0)
+
+
+def parent_of(content: CalendarObject) -> str:
+    """Return a UID, or "". A relation without a type names the parent (RFC 5545, 3.2.15)."""
+    for line in content.main.all("RELATED-TO"):
+        if line.parameter("RELTYPE").upper() in ("", "PARENT") and line.text != content.uid:
+            return line.text
+    return ""
+
+
+def assignees_of(content: CalendarObject, domain: str) -> list[str]:
+    """Return the names of the attendees whose addresses are in a domain."""
+    names = (_name_in(line, domain) for line in content.main.all("ATTENDEE"))
+    return list(dict.fromkeys(filter(None, names)))[:MAX_ASSIGNEES]
+
+
+def set_assignee(task: Component, attendee: Property | None, domain: str) -> None:
+    """Replace the attendees of a domain. Those from elsewhere stay."""
+    kept = [x for x in task.properties if x.name != "ATTENDEE" or not _name_in(x, domain)]
+    task.properties = [*kept, attendee] if attendee else kept
+
+
+def reminder_times(content: CalendarObject, zone: tzinfo) -> list[float]:
+    """Return when the alarms of the next occurrence are due, in the order in which they are written."""
+    shown = current(content)
+    return [due_s for _, due_s in _timed(shown.component if shown else content.main, shown, zone)]
+
+
+def set_reminder(draft: CalendarObject, time: datetime | None) -> None:
+    """Move, add or remove the first of the `reminder_times`, within the components of `draft`."""
+    shown = current(draft)
+    is_override = shown is not None and shown.component is not draft.main
+    for task in (draft.main, shown.component) if shown and is_override else (draft.main,):
+        alarm = next((each for each, _ in _timed(task, shown, UTC)), None)
+        if time is None:
+            task.children = [each for each in task.children if each is not alarm]
+            continue
+        if alarm is None:
+            lines = [Property("ACTION", "DISPLAY"), Property("DESCRIPTION", "Reminder")]
+            task.children.insert(0, alarm := Component("VALARM", lines))
+        alarm.set(_trigger(time, shown if draft.series.repeats else None))
+
+
+def _trigger(time: datetime, repeating: Occurrence | None) -> Property:
+    """All apps agree on a fixed time. But that is due only once, so a series gets a distance."""
+    if repeating is not None:
+        task, due = repeating.component, repeating.end
+        distance = wall_clock(time.astimezone(zone_of(due) or time.tzinfo)) - wall_clock(due)
+        if abs(distance.days) < MAX_LEAD_DAYS:
+            related = ";RELATED=END" if task.get("DUE") or task.get("DURATION") else ""
+            return Property("TRIGGER", duration_text(distance), related)
+    return stamp_property("TRIGGER", time.timestamp()).with_parameters(value="DATE-TIME")
+
+
+def _timed(
+    task: Component, shown: Occurrence | None, zone: tzinfo
+) -> list[tuple[Component, float]]:
+    """Return the alarms that have a time, with that time."""
+    found = []
+    for source in task.named("VALARM")[:MAX_ALARMS]:
+        for alarm in () if is_at_place(source) else alarms_of(Component(task.name, [], [source])):
+            if shown is not None:
+                found.append((source, alarm.due_s(shown, zone)))
+            elif isinstance(alarm.trigger, datetime):
+                found.append((source, alarm.trigger.timestamp()))
+    return found
+
+
+def _name_in(attendee: Property, domain: str) -> str:
+    address = comparable(written_address(attendee))
+    name = address.partition("@")[0]
+    return name if address == comparable(f"{name}@{domain}") else ""

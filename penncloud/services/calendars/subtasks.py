@@ -1,0 +1,79 @@
+"""Ticking off, moving and deleting a task together with its subtasks.
+
+Each task is an object of its own. The parent is ticked off or deleted last, so that a request which is
+repeated after a failure finds the remaining subtasks. The functions return the steps that undo them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.rights import Edit
+from penncloud.services.calendars.ical.todo_details import parent_of
+from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, BadTask, Task, Tasks
+from penncloud.services.calendars.time_index import child_names
+from penncloud.services.calendars.undo import Step
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
+
+MAX_SUBTASKS: Final = 100
+
+
+async def subtasks_of(task: Task) -> list[Task]:
+    """Return the first subtasks at any depth, each after its parent. Apps can store cycles."""
+    view, found, parents = task.view, {task.item.uid: task}, [task.item.uid]
+    # The index lacks the subtasks that version 0.5 has stored, but the list has those that are open.
+    listed: dict[str, list[Item]] = {}
+    async for item in paced(view.environment, await view.tasks(MAX_LISTED_TASKS, are_done=False)):
+        listed.setdefault(parent_of(item.content), []).append(item)
+    while parents and (room := MAX_SUBTASKS + 1 - len(found)):
+        names = await gather_limited(8, (child_names(view.stored(), x, room) for x in parents))
+        items = [item for uid in parents for item in listed.get(uid, ())]
+        items += await view.get_many([name for some in names for name in some][:room])
+        new = {x.uid: x for x in items if x.uid not in found and not x.is_masked}
+        parents = list(new)[:room]
+        found |= {uid: Task.of(view, new[uid]) for uid in parents}
+    return list(found.values())[1:]
+
+
+async def tick_with_subtasks(tasks: Tasks, task: Task, key: str) -> list[Step]:
+    """If the task comes again, its subtasks are opened for the next time. See `Tasks.set_done`."""
+    task.view.require(Edit)
+    if task.is_done or key != task.key:
+        return []
+    steps, is_final = [], task.is_last
+    for each in [*await subtasks_of(task), task]:
+        item = await tasks.set_done(each, each.key, is_done=is_final or each is task)
+        if item is not each.item:
+            steps.append(Step(task.view.key, item.name, item.etag, each.item.data))
+    return steps
+
+
+async def delete_with_subtasks(task: Task) -> list[Step]:
+    view = task.view.require(Edit)
+    return await _delete(view, [each.item for each in (task, *await subtasks_of(task))])
+
+
+async def move_with_subtasks(task: Task, earlier: Item, to: CalendarView[BusyTimes]) -> list[Step]:
+    """`earlier` is the version of the task that the steps restore."""
+    source, target = task.view.require(Edit), to.require(Edit)
+    items, steps = [each.item for each in (task, *await subtasks_of(task))], []
+    # An attempt that has failed can have left copies.
+    copies = {each.name: each for each in await target.get_many(x.name for x in items)}
+    for item in items:
+        target.check(item.content)
+        if copies.get(item.name, item).content.calendar != item.content.calendar:
+            raise BadTask(tr("the other list has another version of this task"))
+    for item in items:
+        copy = copies.get(item.name) or await target.put(item.name, item.content, "")
+        steps.append(Step(target.key, copy.name, copy.etag, b""))
+    _, *restoring = await _delete(source, items)
+    return [Step(source.key, earlier.name, "", earlier.data), *restoring, *steps]
+
+
+async def _delete(view: CalendarView[Edit], items: list[Item]) -> list[Step]:
+    for item in reversed(items):
+        await view.delete(item.name, item.etag)
+    return [Step(view.key, item.name, "", item.data) for item in items]

@@ -1,0 +1,157 @@
+"""Tasks as the lists, the home page and the grid of the calendar show them. No I/O."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Sequence
+from datetime import date, datetime, timedelta, tzinfo
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.platform.i18n import tr, translate
+from penncloud.services.calendars.ical import todo_details, todos
+from penncloud.services.calendars.ical.times import Time, wall_clock
+from penncloud.services.calendars.scheduling.texts import NO_TITLE
+from penncloud.services.calendars.tasks import Task
+from penncloud.services.calendars.view import event_url
+
+PRIORITIES: Final = {
+    todo_details.HIGH: tr("High priority"),
+    todo_details.MEDIUM: tr("Medium priority"),
+    todo_details.LOW: tr("Low priority"),
+    0: tr("No priority"),
+}
+# What a `TaskRow` takes in a cache.
+ROW_BYTES: Final = 2000
+# More would push the hours of the grid out of sight.
+_OVERDUE_IN_GRID: Final = 3
+_LENGTH_IN_GRID: Final = timedelta(minutes=30)
+
+
+class TaskRow(msgspec.Struct, frozen=True):
+    """`due` is a day, or a time in the reader's zone. `calendar` is a title.
+
+    id, parent: digests of the calendar and a UID. position: the key for sorting.
+    """
+
+    id: str
+    parent: str
+    position: tuple[bool, float, int, str, float]
+    url: str
+    tick_url: str
+    key: str
+    title: str
+    notes: str
+    due: Time | None
+    due_s: float
+    priority: int
+    assignees: tuple[str, ...]
+    calendar: str
+    color: str
+    is_done: bool
+    repeats: bool
+    has_reminder: bool
+    can_tick: bool
+
+    @property
+    def day(self) -> date:
+        return wall_clock(self.due).date() if self.due else date.max
+
+    def concerns(self, user: str) -> bool:
+        return not self.assignees or user in self.assignees
+
+
+# A task at the depth 0, and its subtasks with theirs.
+Family = list[tuple[int, TaskRow]]
+
+
+def row_of(task: Task, zone: tzinfo, color: str, domain: str) -> TaskRow:
+    view, item, content, due = task.view, task.item, task.item.content, task.due
+    if isinstance(due, datetime):
+        due = due.astimezone(zone) if due.tzinfo else due.replace(tzinfo=zone)
+    priority, due_s = todo_details.priority_of(task.component), task.due_s(zone)
+    time_s = -todos.completed_s(content) if task.is_done else due_s
+    rank, created = priority or todo_details.LOW + 1, task.component.text("CREATED")[:20]
+    return TaskRow(
+        id=_digest(view.key, item.uid),
+        parent=_digest(view.key, todo_details.parent_of(content)),
+        position=(task.is_done, time_s, rank, created, item.modified),
+        url=event_url(view, item.name, action="tasks"),
+        tick_url=event_url(view, item.name, action="tick"),
+        key=task.key,
+        title=task.title[:200] or NO_TITLE,
+        notes=task.component.text("DESCRIPTION")[:200],
+        due=due,
+        due_s=due_s,
+        priority=priority,
+        assignees=tuple(todo_details.assignees_of(content, domain) if view.is_of_group else ()),
+        calendar=view.shown_title,
+        color=color,
+        is_done=task.is_done,
+        repeats=content.series.repeats,
+        has_reminder=bool(task.component.named("VALARM")),
+        can_tick=view.can_write,
+    )
+
+
+def ordered(rows: Iterable[TaskRow]) -> list[TaskRow]:
+    return sorted(rows, key=lambda row: row.position)
+
+
+def families(rows: Sequence[TaskRow]) -> list[Family]:
+    """Nest some rows. A family has the place of its first row, so an urgent subtask is not overlooked.
+
+    Each row appears once, also if its parent is missing or it is part of a cycle.
+    """
+    left, children, found = {row.id: row for row in rows}, dict[str, list[TaskRow]](), []
+    for row in rows:
+        children.setdefault(row.parent, []).append(row)
+    for row in rows:
+        top, passed = row, set[str]()
+        while top.parent in left and top.id not in passed:
+            passed.add(top.id)
+            top = left[top.parent]
+        family, waiting = Family(), [(0, top)]
+        while waiting:
+            depth, each = waiting.pop()
+            if left.pop(each.id, None):
+                family.append((depth, each))
+                waiting += [(depth + 1, x) for x in reversed(children.get(each.id, ()))]
+        found += [family] if family else []
+    return found
+
+
+def tasks_for_grid(rows: Sequence[TaskRow], today: date) -> list[dict[str, Any]]:
+    """Return ordered tasks in the form of the grid's events. Those of earlier days are on today."""
+    overdue = [row for row in rows if row.day < today]
+    entries = [_entry(row, today, is_overdue=True) for row in overdue[: _OVERDUE_IN_GRID + 1]]
+    if len(overdue) > len(entries):
+        entries[-1] |= {"title": translate(tr("More overdue tasks")), "url": "/tasks?view=today"}
+    return entries + [_entry(x, x.due, is_overdue=False) for x in rows if x.due and x.day >= today]
+
+
+def _entry(row: TaskRow, due: Time, *, is_overdue: bool) -> dict[str, Any]:
+    start, is_timed = wall_clock(due), isinstance(due, datetime)
+    midnight = wall_clock(start.date() + timedelta(1))
+    end = min(start + _LENGTH_IN_GRID, midnight) if is_timed else midnight
+    kind = tr("Overdue task") if is_overdue else tr("Task")
+    return {
+        "id": row.id,
+        "title": translate(row.title),
+        "place": "",
+        "start": start.isoformat(timespec="minutes"),
+        "end": end.isoformat(timespec="minutes"),
+        "allDay": not is_timed,
+        "color": row.color,
+        "state": "overdue-task" if is_overdue else "due-task",
+        "note": ", ".join(map(translate, (kind, row.calendar))),
+        "repeats": False,
+        "canMove": False,
+        "isTask": True,
+        "url": row.url,
+    }
+
+
+def _digest(key: str, uid: str) -> str:
+    return hashlib.sha256(f"{key}/{uid}".encode()).hexdigest()[:16]

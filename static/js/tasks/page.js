@@ -1,0 +1,73 @@
+// The pages of tasks: the menu of a row, the key for a new task, new lists, and changes by others.
+
+import { Drafts } from "../core/drafts.js";
+import { subscribe } from "../core/events.js";
+import { isComposing, shortcutKey, tr } from "../core/i18n.js";
+import { leaveTo } from "../core/leaving.js";
+import { openerOf } from "../core/menu.js";
+import { isTyping } from "../core/navigation.js";
+import { openTask } from "./dialog.js";
+import { formThatSets } from "./edits.js";
+import { enhanceTask } from "./form.js";
+import { refresh } from "./parts.js";
+import { change, showResult } from "./requests.js";
+import { deleteRow } from "./rows.js";
+
+/** @param {string} id */
+const byId = (id) => document.getElementById(id);
+const [menu, task, title] = [byId("task-menu"), byId("task"), byId("task-name")];
+const listDialog = /** @type {HTMLDialogElement} */ (byId("list-dialog"));
+/** @type {Drafts<import("./requests.js").Result>} What the page of a task leaves for its list to tell. */
+const results = new Drafts("task-result", { isPerTab: true });
+
+/** @param {HTMLElement} row @param {HTMLButtonElement} choice */
+function choose(row, { name, value }) {
+  const url = row.dataset.task ?? "";
+  if (name === "edit") {
+    openTask(url);
+  } else if (name === "delete") {
+    deleteRow(row);
+  } else {
+    const due = { due_date: byId("task-list")?.dataset[value] ?? "", due_time: row.dataset.time ?? "" };
+    change(url, formThatSets(name === "due" ? due : { priority: value }), tr("Task saved"), refresh);
+  }
+}
+
+menu?.addEventListener("click", ({ target }) => {
+  const [row, choice] = [openerOf(menu)?.closest("li"), target instanceof Element && target.closest("button")];
+  if (row && choice) {
+    menu.hidePopover();
+    choose(row, choice);
+  }
+});
+
+document.addEventListener("click", ({ target }) => target instanceof Element && target.closest("#new-list") && listDialog.showModal());
+listDialog.addEventListener("reset", () => listDialog.close());
+
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape" && event.target === title && !isComposing(event)) {
+    title?.blur();
+  } else if (shortcutKey(event) === "c" && !isTyping(event) && !event.ctrlKey && !event.metaKey && !event.altKey) {
+    event.preventDefault();
+    title?.focus();
+  }
+});
+
+if (task) {
+  enhanceTask(task, (result) => {
+    results.save("", result);
+    leaveTo(result.url);
+  });
+}
+const waiting = results.read();
+results.remove();
+if (waiting) {
+  showResult(waiting, refresh);
+}
+
+const shownVersion = () => byId("task-lists")?.dataset.version;
+/** @param {string} version */
+const catchUp = (version) => version !== shownVersion() && refresh();
+subscribe("calendars", { cursor: shownVersion(), onEvent: (/** @type {{version: string}} */ { version }) => catchUp(version), onPosition: catchUp });
+// The day may have changed.
+document.addEventListener("visibilitychange", () => document.hidden || refresh());

@@ -1,0 +1,86 @@
+// Ticking off and adding tasks, in any list of task_parts.html.
+
+import { tr } from "../core/i18n.js";
+import { refresh } from "./parts.js";
+import { bodyOf, change } from "./requests.js";
+
+/** Return a row and the rows of its subtasks. @param {HTMLElement} row */
+function familyOf(row) {
+  const family = [row];
+  let next = row.nextElementSibling;
+  while (next instanceof HTMLElement && Number(next.dataset.depth) > Number(row.dataset.depth)) {
+    family.push(next);
+    next = next.nextElementSibling;
+  }
+  return family;
+}
+
+/** Hide some rows or bring them back, and keep the focus in the list. @param {HTMLElement[]} rows @param {boolean} areGone */
+function showGone(rows, areGone) {
+  const list = /** @type {HTMLElement | null} */ (rows[0].closest("[data-task-part]"));
+  const boxes = () => /** @type {HTMLElement[]} */ ([...(list?.querySelectorAll("li:not([hidden]) [data-tick]:enabled") ?? [])]);
+  const position = boxes().findIndex((box) => rows[0].contains(box));
+  rows.forEach((row) => (row.hidden = areGone));
+  if (areGone) {
+    (boxes()[position] ?? boxes().at(-1) ?? list)?.focus();
+  }
+}
+
+/** @param {HTMLElement} row */
+export function deleteRow(row) {
+  change(row.dataset.task ?? "", new URLSearchParams({ delete: "1" }), tr("Task deleted"), (isApplied) => {
+    showGone(familyOf(row), isApplied);
+    refresh();
+  });
+}
+
+/** @param {HTMLInputElement} box @param {HTMLFormElement} form */
+function tick(box, form) {
+  const [row, body, isDone] = [/** @type {HTMLElement} */ (box.closest("li")), bodyOf(form), box.checked];
+  if (body.get("at") && isDone === box.defaultChecked) {
+    box.checked = !isDone; // It repeats, and its next date is on the way.
+    return;
+  }
+  const stays = (isDone && body.get("at")) || row.closest("#task");
+  change(form.action, body, isDone ? tr("Task done") : tr("Task reopened"), (isApplied) => {
+    box.checked = isDone === isApplied;
+    if (!stays) {
+      showGone(isDone ? familyOf(row) : [row], isApplied);
+    }
+    refresh();
+  });
+}
+
+/** Send a form with `data-adds-to`, and empty it for the next task. @param {HTMLFormElement} form */
+export async function addRow(form) {
+  const fields = /** @type {HTMLInputElement[]} */ ([...form.querySelectorAll("input:not([type='hidden'])")]);
+  const [title, body, row] = [fields[0], bodyOf(form), document.createElement("li")];
+  body.set("nonce", crypto.getRandomValues(new Uint32Array(4)).join("-")); // All attempts have the same.
+  row.append(
+    Object.assign(document.createElement("input"), { type: "checkbox", disabled: true, ariaLabel: title.value }),
+    Object.assign(document.createElement("bdi"), { textContent: title.value }),
+  );
+  document.getElementById(form.dataset.addsTo ?? "")?.append(row);
+  fields.forEach((field) => (field.value = field.defaultValue));
+  title.focus();
+  const isAdded = await change(form.action, body, tr("Task added"), (isApplied) => {
+    row.hidden = !isApplied;
+    refresh();
+  });
+  if (!isAdded && !title.value) {
+    fields.forEach((field) => (field.value = body.get(field.name) ?? ""));
+  }
+}
+
+document.addEventListener("submit", (event) => {
+  if (event.target instanceof HTMLFormElement && event.target.dataset.addsTo) {
+    event.preventDefault();
+    addRow(event.target);
+  }
+});
+
+document.addEventListener("change", ({ target }) => {
+  if (target instanceof HTMLInputElement && target.form && target.matches("[data-tick]")) {
+    tick(target, target.form);
+  }
+});

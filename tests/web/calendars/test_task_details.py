@@ -1,0 +1,214 @@
+"""Priorities, reminders, subtasks and assignees, and tasks outside their own pages."""
+
+import html
+import json
+import re
+
+from penncloud.services.calendars.time_index import MAX_DUE_TASKS
+from tests.services.calendars.case import event
+from tests.services.calendars.test_reminders import alarm
+from tests.web.calendars.test_pages import JSON
+from tests.web.calendars.test_tasks import LIST, TASK, WEEKLY, TaskCase
+
+
+class FieldTests(TaskCase):
+    async def test_priorities_order_a_day_and_keep_their_values_until_they_are_changed(self):
+        for name, priority in (("none", "0"), ("low", "7"), ("one", "3"), ("medium", "5")):
+            await self.task(f"PRIORITY:{priority}", name=name)
+        self.assertEqual((await self.listed())[1:], ["one", "medium", "low", "none"])
+        await self.edit(notes="New")
+        self.assertIn("PRIORITY:3", await self.data())
+        await self.edit(priority="9")
+        self.assertIn("PRIORITY:9", await self.data())
+        await self.edit(priority="0")
+        self.assertNotIn("PRIORITY", await self.data())
+
+    async def test_the_fields_of_the_previous_release_leave_the_new_ones(self):
+        await self.task("PRIORITY:1", *alarm(";VALUE=DATE-TIME:20231120T140000Z"))
+        await self.browser.post(TASK, {"opened": (await self.opened())["opened"], "title": "New"})
+        self.assertRegex(await self.data(), "(?s)SUMMARY:New.*PRIORITY:1.*VALARM")
+
+    async def test_a_reminder_changes_only_its_own_alarm(self):
+        at_place = alarm(";VALUE=DATE-TIME:19760401T005545Z", "DISPLAY", "X-APPLE-PROXIMITY:ARRIVE")
+        first = alarm(";RELATED=END:-PT1H", "DISPLAY", "X-WR-ALARMUID:7")
+        await self.task("DUE:20231120T140000Z", *at_place, *first, *alarm(";RELATED=END:P1D"))
+        self.assertEqual((await self.opened())["reminder_time"], "14:00")
+        await self.edit(reminder_time="08:30")
+        self.assertIn("DATE-TIME:20231120T073000Z\r\nX-WR-ALARMUID:7", await self.data())
+        await self.edit(reminder_date="")
+        self.assertEqual(
+            re.findall(r"TRIGGER.*:(\w+)", await self.data()), ["19760401T005545Z", "P1D"]
+        )
+
+    async def test_a_reminder_follows_a_series_and_outlasts_the_due_date(self):
+        await self.task(*WEEKLY)
+        await self.edit(reminder_date="2023-11-19")
+        self.assertIn("TRIGGER;RELATED=END:-PT900M", await self.data())
+        await self.tick("20231120")
+        await self.edit(due_date="", repeat="")
+        self.assertIn("TRIGGER;VALUE=DATE-TIME:20231126T080000Z", await self.data())
+
+    async def test_extreme_values_of_an_app_break_no_page(self):
+        for time in ("00010101T000000Z", "99991231T235959Z"):
+            lines = "PRIORITY:high", "URL:javascript:alert(1)", "RELATED-TO:" + "x" * 5000
+            await self.task(f"DUE:{time}", *lines, *alarm(f";VALUE=DATE-TIME:{time}"))
+            for path in (TASK, LIST, "/", "/calendar?view=day", "/search?q=one"):
+                page = await self.browser.get(path)
+                self.assertEqual((path, page.status), (path, 200))
+                self.assertNotIn("javascript:", page.text)
+
+
+class SubtaskTests(TaskCase):
+    async def tree(self, path=LIST):
+        page = (await self.browser.get(path)).text
+        return re.findall(r'/tasks/([^"]+)" data-depth="(\d+)"', page)
+
+    async def family(self, *lines):
+        await self.task(*lines)
+        await self.task("RELATED-TO:one", name="child")
+        await self.task("RELATED-TO;RELTYPE=parent:child", name="grandchild")
+        return await self.tree()
+
+    async def tick_all(self, at=""):
+        fields = {"at": at, "is_done": "on", "subtasks": "1"}
+        return await self.browser.post("/calendar/default/tick/one", fields, accept=JSON)
+
+    async def test_a_family_is_listed_where_its_first_task_is_due(self):
+        self.assertEqual(await self.family(), [("one", "0"), ("child", "1"), ("grandchild", "2")])
+        fields = {"title": "Now", "parent": "one", "due_date": "2023-11-14"}
+        await self.browser.post("/calendar/tasks", fields)
+        self.assertEqual((await self.listed())[:3], ["Today", "one", "Now"])
+        self.assertIn("Part of “one”", (await self.browser.get("/tasks?view=today")).text)
+
+    async def test_other_relations_and_missing_parents_hide_nothing(self):
+        await self.task("RELATED-TO:one")
+        await self.task("RELATED-TO:gone", name="orphan")
+        await self.task("RELATED-TO;RELTYPE=CHILD:one", name="above")
+        self.assertCountEqual(await self.tree(), [("one", "0"), ("orphan", "0"), ("above", "0")])
+
+    async def test_a_cycle_is_listed_and_ticked_off_once(self):
+        self.assertEqual([x for _, x in await self.family("RELATED-TO:grandchild")], list("012"))
+        self.assertEqual(len(await self.tree(TASK)), 2)
+        await self.tick_all()
+        self.assertEqual(await self.tree(), [])
+
+    async def test_subtasks_are_ticked_off_deleted_and_restored_with_their_parent(self):
+        before = await self.family()
+        for change in (self.tick_all, lambda: self.edit(delete="1")):
+            answer = await change()
+            self.assertEqual(await self.tree(), [])
+            await self.undo(answer)
+            self.assertEqual(await self.tree(), before)
+
+    async def test_subtasks_come_again_with_a_repeating_parent(self):
+        await self.task(*WEEKLY)
+        await self.task("RELATED-TO:one", "STATUS:COMPLETED", name="child")
+        self.assertEqual(await self.tree(TASK), [("child", "0")])
+        await self.tick_all("20231120")
+        self.assertEqual(await self.listed(), ["Later", "one", "2023-11-27", "child"])
+
+    async def test_a_family_moves_to_a_new_list_and_back(self):
+        before = await self.family()
+        for _ in range(2):
+            await self.browser.post(LIST, {"title": "Garden", "nonce": "a"})
+        _, garden = await self.cloud.calendars.of("ada")
+        moved = await self.edit(calendar=garden.key, title="Moved")
+        self.assertEqual(await self.tree(f"/tasks?list={garden.key}"), before)
+        self.assertEqual(await self.tree("/tasks?list=default"), [])
+        await self.undo(moved)
+        self.assertEqual((await self.listed())[1:], ["one", "child", "grandchild"])
+
+
+class AssignmentTests(TaskCase):
+    async def setUp(self):
+        await super().setUp()
+        await self.cloud.groups.create("lab")
+        await self.cloud.groups.update("lab", has_calendar=True)
+        for name in ("ada", "grace"):
+            await self.cloud.groups.add("lab", name)
+        await self.put("ATTENDEE:mailto:grace@elsewhere.test")
+        self.of_grace = await self.browser_of("grace")
+        await self.listed()
+
+    async def put(self, *lines):
+        task = event("SUMMARY:Poster", "DUE;VALUE=DATE:20231114", *lines, uid="one", kind="VTODO")
+        await (await self.cloud.calendars.open("ada", "lab~default")).put("one", task)
+
+    async def assign(self, name):
+        fields = {"opened": '{"assignee": "?"}', "assignee": name}
+        return await self.browser.post("/calendar/lab~default/tasks/one", fields, accept=JSON)
+
+    async def news(self, user="grace"):
+        found = (await self.cloud.notifications.news(user)).notifications
+        return [each.text for each in found if each.kind == "task"]
+
+    async def test_a_member_is_told_once_and_sees_the_task_only_while_a_member(self):
+        for name in ("grace", "", "grace", "grace"):
+            await self.assign(name)
+            self.assertEqual(await self.news(), ["Poster"] if name else [])
+        self.assertEqual(await self.listed("view=today"), [])
+        paths = "/", "/tasks?view=assigned", "/search?q=poster", "/notifications"
+        for path in paths:
+            self.assertIn("Poster", (await self.of_grace.get(path)).text, path)
+        await self.cloud.groups.remove("lab", "grace")
+        for path in paths:
+            self.assertNotIn("Poster", (await self.of_grace.get(path)).text, path)
+
+    async def test_only_members_get_tasks_and_no_private_ones(self):
+        self.assertEqual((await self.assign("admin")).status, 400)
+        await self.put(f"ATTENDEE:mailto:admin@{self.cloud.cluster.domain}")
+        self.assertEqual(await self.news("admin"), [])
+        await self.put("CLASS:PRIVATE")
+        self.assertEqual((await self.assign("grace")).status, 400)
+
+    async def test_an_app_assigns_with_an_attendee_and_completion_ends_the_notification(self):
+        await self.put(f"ATTENDEE;CN=G:MAILTO:Grace@{self.cloud.cluster.domain}")
+        self.assertEqual(await self.news(), ["Poster"])
+        await self.tick(key="lab~default")
+        self.assertEqual(await self.news(), [])
+
+    async def test_taking_a_task_tells_nobody_and_keeps_outside_attendees(self):
+        await self.assign("ada")
+        self.assertEqual(await self.news("ada"), [])
+        item = await (await self.cloud.calendars.as_owner("lab")).get("one")
+        self.assertIn(b"grace@elsewhere.test", item.data)
+
+
+class DayTests(TaskCase):
+    async def on_home_page(self, browser):
+        return re.findall(r'data-task="[^"]*/([^"]+)"', (await browser.get("/")).text)
+
+    async def in_grid(self, query):
+        page = (await self.browser.get(f"/calendar?{query}")).text
+        events = json.loads(html.unescape(re.search('data-state="([^"]*)"', page)[1]))["events"]
+        return [f"{each['start'][8:]} {each['title']}" for each in events]
+
+    async def test_what_is_due_follows_the_zone_of_the_reader(self):
+        await self.task("DUE;VALUE=DATE:20200101", name="old")
+        await self.task("DUE:20231114T233000Z", name="night")
+        await self.task("DUE;VALUE=DATE:20231115", name="next")
+        await self.task("DUE;VALUE=DATE:20231114", "STATUS:COMPLETED", name="done")
+        await self.task(name="undated")
+        week = ["14T00:00 old", "15T00:30 night", "15T00:00 next"]
+        self.assertEqual(await self.in_grid("view=week"), week)
+        self.assertEqual(await self.in_grid("view=day&date=2023-11-15"), week[1:])
+        for zone, count in (("Europe/Berlin", 1), ("America/New_York", 2), ("Asia/Tokyo", 3)):
+            shown = await self.on_home_page(await self.browser_of("ada", zone))
+            self.assertEqual(shown, ["old", "night", "next"][:count])
+
+    async def test_many_overdue_tasks_do_not_hide_those_of_today(self):
+        for number in range(MAX_DUE_TASKS + 1):
+            await self.task("DUE;VALUE=DATE:20200101", name=f"old{number}")
+        await self.task("DUE;VALUE=DATE:20231114")
+        self.assertIn("one", await self.on_home_page(self.browser))
+        last = ["14T00:00 More overdue tasks", "14T00:00 one"]
+        self.assertEqual((await self.in_grid("view=day"))[3:], last)
+
+    async def test_the_search_finds_open_tasks_first_also_among_many_events(self):
+        await self.task("DESCRIPTION:Budget", "STATUS:COMPLETED", name="done")
+        await self.task("DESCRIPTION:Budget")
+        for count in (1, 40):
+            for number in range(count):
+                await self.store("SUMMARY:Budget", "DTSTART:20231114T080000Z", name=f"e{number}")
+            results = (await self.ada.call("GET", "/search?q=budg"))["results"]
+            self.assertEqual([x["title"] for x in results if x["kind"] == "task"], ["one", "done"])
