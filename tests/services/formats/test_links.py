@@ -123,5 +123,5 @@ class HtmlMailTests(SynchronousTestCase):
         self.assertIn('id="end" target="_blank"', outer)
 
     def test_the_editor_knows_the_same_schemes(self):
-        script = (Path(__file__).parents[3] / "static/js/mail/editor.js").read_text()
+        script = (Path(__file__).parents[3] / "static/js/mail/writing/foreign-html.js").read_text()
         self.assertEqual(set(re.search(r"SCHEMES = `([^`]*)`", script)[1].split()), SCHEMES)

@@ -1,0 +1,278 @@
+// The form of a message. It is saved while it is written, and sent without leaving the page, to show progress and errors.
+
+import { repeating } from "../../core/http.js";
+import { isComposing, tr } from "../../core/i18n.js";
+import { clickedLink } from "../../core/leaving.js";
+import "../../core/people-field.js";
+import { persisting, upload } from "../../core/upload.js";
+import { Attachments } from "./attachments.js";
+import { Autosave } from "./autosave.js";
+import { fieldsOf, find, findAll, targetOf } from "./elements.js";
+import { MessageText } from "./message-text.js";
+import { forgetUnsaved, keepUnsaved, restoreUnsaved } from "./unsaved-message.js";
+
+// Browsers send at most 64 KiB while a page is closed. A character can have three bytes.
+const MAX_FINAL_CHARS = 18_000;
+const HEADER_FIELDS = ["to", "cc", "bcc", "subject"];
+
+/** Tell the FormFrame in which this page is, if any. @param {string} name @param {unknown} [detail] */
+const tellFrame = (name, detail) => frameElement?.dispatchEvent(new CustomEvent(`compose-${name}`, { detail }));
+
+/** @param {string} text */
+function showProblem(text) {
+  Object.assign(find("#problem"), { textContent: text, hidden: !text }).scrollIntoView({ block: "nearest" });
+}
+
+/** @param {string} text */
+function showStatus(text) {
+  find("#status").textContent = text;
+  tellFrame("status", text);
+}
+
+function showCopies() {
+  find("#copies").className = "shown";
+  find("#add-copies").hidden = true;
+}
+
+const recipients = /** @type {{ value: string, check(): Promise<void> }[]} */ (findAll("people-field"));
+const checkRecipients = () => Promise.all(recipients.map((field) => field.check()));
+
+export class ComposeForm {
+  /** Whether this form has put the message into Drafts. An empty one is not saved. */
+  isStored = false;
+  #isSubmitted = false;
+  #autosave = new Autosave(() => this.#store(), () => this.#saveWhenPossible());
+  #attempts = new AbortController();
+  #progress = /** @type {HTMLProgressElement} */ (find("#progress"));
+
+  /** @param {HTMLFormElement} form */
+  constructor(form) {
+    const restored = restoreUnsaved(form);
+    const fields = (this.fields = fieldsOf(form));
+    this.form = form;
+    this.url = form.dataset.url;
+    this.attachments = new Attachments(form, () => {
+      showProblem(this.attachments.problem);
+      this.#change();
+    });
+    this.text = new MessageText(form, this.attachments);
+    this.#connectControls();
+    this.#guardLeaving();
+    this.attachments.add(restored ?? []);
+    if (fields.cc.value || fields.bcc.value) {
+      showCopies();
+    }
+    if (restored || [...HEADER_FIELDS, "text"].some((name) => fields[name].value !== fields[name].defaultValue)) {
+      this.#change();
+    }
+    if (!frameElement && document.activeElement === document.body) {
+      this.text.focus();
+    }
+  }
+
+  /** Whether nothing is lost if the form goes away. */
+  get isSettled() {
+    return this.#autosave.isSaved && !this.#isSubmitted && !this.attachments.unsaved.size;
+  }
+
+  /** @param {string} [name] of a field; by default, where the user has to begin */
+  focus(name) {
+    name ||= recipients[0].value ? "text" : "to";
+    (name === "text" ? this.text : this.fields[name]).focus();
+  }
+
+  send() {
+    this.form.requestSubmit(find("#send"));
+  }
+
+  /** Save now. If that fails, it is tried again later. */
+  save() {
+    this.#saveWhenPossible();
+    return this.#autosave.running?.catch(() => {});
+  }
+
+  #isUnsaved = () => !this.#isSubmitted && !this.#autosave.isSaved;
+  #hasUploads = () => this.attachments.uploads.length + this.text.newImages.length > 0;
+  #isLong = () => [...recipients, this.fields.subject, this.text].map(({ value }) => value).join("").length > MAX_FINAL_CHARS;
+
+  #connectControls() {
+    const { form, fields } = this;
+    form.addEventListener("input", () => this.#change());
+    this.text.editor.addEventListener("input", () => this.#change());
+    form.addEventListener("submit", (event) => this.#submit(event));
+    // A key after Ctrl+Enter, which is meant for the list, must not become part of the message.
+    form.addEventListener("beforeinput", (event) => this.#isSubmitted && event.preventDefault(), true);
+    form.addEventListener("keydown", (event) => isComposing(event) || this.#press(event));
+    find("#add-copies").onclick = () => {
+      showCopies();
+      fields.cc.focus();
+    };
+    form.querySelector("#edit-recipients")?.addEventListener("click", (event) => {
+      event.preventDefault();
+      HEADER_FIELDS.forEach((name) => (fields[name].readOnly = false));
+      find("#add-copies").hidden = find("#copies").matches(".shown");
+      targetOf(event).hidden = true;
+      fields.to.focus();
+      checkRecipients();
+    });
+    fields.convert.onclick = async () => {
+      fields.convert.disabled = true;
+      await this.text.convert().then(() => this.#change(), ({ message }) => showProblem(message));
+      fields.convert.disabled = false;
+    };
+  }
+
+  /** Enter in a field does not send an unfinished message, but Ctrl+Enter does. @param {KeyboardEvent} event */
+  #press(event) {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
+      event.preventDefault();
+      this.send();
+    } else if (event.key === "Enter" && targetOf(event).matches(".field input")) {
+      event.preventDefault();
+    } else if (event.key === "Escape" && !event.defaultPrevented && !targetOf(event).closest("dialog, :popover-open")) {
+      tellFrame("left");
+    }
+  }
+
+  #guardLeaving() {
+    // Save before a link is followed, so that the next page already shows the new version.
+    document.addEventListener("click", async (event) => {
+      const link = clickedLink(event);
+      if (link && !link.isContentEditable && (this.#isUnsaved() || frameElement)) {
+        event.preventDefault();
+        await this.save();
+        parent.location.assign(link.href);
+      }
+    });
+    // A reload can be faster than the last request.
+    const keep = () => this.#isUnsaved() && keepUnsaved(this.form, [...this.attachments.unsaved.values()]);
+    addEventListener("pagehide", keep);
+    document.addEventListener("visibilitychange", () => {
+      keep();
+      if (document.visibilityState === "hidden" && this.#isUnsaved() && !this.#hasUploads()) {
+        const headers = { accept: "application/json" };
+        fetch(`${this.url}/save`, { method: "POST", body: this.#draft(), headers, keepalive: !this.#isLong() }).catch(() => {});
+      }
+    });
+    addEventListener("beforeunload", (event) => {
+      if (this.#isUnsaved() && (this.#hasUploads() || this.#isLong() || this.#autosave.hasFailed)) {
+        event.preventDefault();
+      }
+    });
+  }
+
+  #change() {
+    // If the page is closed before it has an answer, this address finds the draft.
+    const url = new URL(location.href);
+    if (!url.searchParams.has("draft") && url.searchParams.get("saved") !== this.fields.token.value) {
+      url.searchParams.set("saved", this.fields.token.value);
+      history.replaceState(null, "", url);
+    }
+    this.#autosave.change(this.attachments.bytes);
+    showStatus("");
+    tellFrame("changed", location.href);
+  }
+
+  async #saveWhenPossible() {
+    if (!this.#isUnsaved()) {
+      return;
+    }
+    this.#attempts.abort();
+    const { signal } = (this.#attempts = new AbortController());
+    showStatus(tr("Saving…"));
+    try {
+      await persisting(() => this.#autosave.save(), { signal, onWait: () => showStatus(tr("Not saved yet. Trying again…")) });
+      forgetUnsaved(this.form);
+      showStatus(this.isStored ? tr("Draft saved") : "");
+    } catch (/** @type {any} */ error) {
+      if (error.retryable) {
+        this.#autosave.change(); // An open form never gives up.
+      } else if (!signal.aborted) {
+        showStatus(tr("Draft not saved"));
+        showProblem(error.message);
+      }
+    }
+  }
+
+  #draft() {
+    const data = new FormData(this.form);
+    data.set("changed_ms", String(this.#autosave.changedMs));
+    return data;
+  }
+
+  /** @param {string} url @param {FormData} data */
+  async #post(url, data) {
+    return (await upload(url, data, { onProgress: (sent, total) => (this.#progress.value = total && sent / total) })).json();
+  }
+
+  /** @returns {Promise<number | void>} see Autosave */
+  async #store() {
+    const data = this.#draft();
+    this.text.newImages.forEach(({ name, file }) => data.append("images", file, name));
+    const added = this.attachments.appendTo(data);
+    this.#progress.hidden = !added.length && !data.has("images");
+    const answer = await this.#post(`${this.url}/save`, data).finally(() => (this.#progress.hidden = true));
+    if (answer.newer_ms) {
+      return answer.newer_ms;
+    }
+    this.isStored = !answer.is_empty;
+    this.text.setStored(answer.images);
+    this.attachments.setStored(added, answer.attachments);
+    if (!frameElement) {
+      history.replaceState(null, "", `${this.url}/compose${this.isStored ? `?draft=${this.fields.token.value}` : ""}`);
+    }
+  }
+
+  /** @param {boolean} isSubmitted */
+  #setSubmitted(isSubmitted) {
+    this.#isSubmitted = this.fields.send.disabled = isSubmitted;
+    this.fields.send.setAttribute("aria-busy", isSubmitted);
+  }
+
+  /** Send, schedule or discard the message. The form keeps its token, so it cannot be sent twice. @param {SubmitEvent} event */
+  async #submit(event) {
+    event.preventDefault();
+    const button = event.submitter ?? this.fields.send;
+    const problem = button.id === "discard" ? "" : this.attachments.problem;
+    showProblem(problem);
+    if (problem || this.#isSubmitted) {
+      return;
+    }
+    this.#setSubmitted(true);
+    this.#attempts.abort();
+    try {
+      await this.#autosave.running?.catch(() => {}); // A draft that is saved later would stay.
+      if (button.id === "discard") {
+        await this.#autosave.save().catch(() => {}); // for the trash
+      } else if (this.#hasUploads()) {
+        this.#autosave.change(); // Files are stored with the draft, so that sending again is cheap.
+        await repeating(() => this.#autosave.save());
+      }
+      const data = new FormData(this.form);
+      const { location: next } = await repeating(() => this.#post(button.getAttribute("formaction") ?? `${this.url}/send`, data));
+      forgetUnsaved(this.form);
+      frameElement ? tellFrame("done", { next, notice: button.dataset.noticeText }) : location.replace(next);
+    } catch (/** @type {any} */ error) {
+      this.#setSubmitted(false);
+      await this.#showFailure(error);
+      this.#saveWhenPossible();
+    }
+  }
+
+  /** @param {{ status: number, message: string }} error */
+  async #showFailure({ status, message }) {
+    tellFrame("failed");
+    if (status === 422) {
+      await checkRecipients();
+    }
+    const wrong = findAll("people-field").find((field) => find(".field-problem", field).textContent.includes(message));
+    if (wrong) {
+      find("input", wrong).focus();
+    } else {
+      showProblem(status ? message : tr("The server cannot be reached. Try again: the message will not be sent twice."));
+    }
+  }
+}
+
+document.body.classList.toggle("in-window", Boolean(frameElement?.closest(".docked")));
+tellFrame("ready", new ComposeForm(find("#compose")));

@@ -1,0 +1,175 @@
+// New messages in windows at the bottom of the pages of mail. One is open, and the others are minimized.
+// A tab keeps its windows when it reloads or goes to another page. On a phone, the open one fills the screen.
+
+import { Drafts } from "../../core/drafts.js";
+import { tr } from "../../core/i18n.js";
+import { clickedLink } from "../../core/leaving.js";
+import { hideNotice, showNotice } from "../../core/notice.js";
+import { copyOf, fieldsOf, find, findAll } from "./elements.js";
+import { FormFrame } from "./form-frame.js";
+
+const MAX_WINDOWS = 3;
+const COMPOSE = /^\/mail(\/@[^/]+)?\/compose$/;
+
+/** @typedef {"minimized" | "normal" | "large"} Size */
+/** @typedef {{ source: string, size: Size, subject: string }} State */
+
+/** @type {Drafts<State[]>} */
+const stored = new Drafts("docked-messages", { isPerTab: true });
+
+class DockedWindow {
+  element = copyOf("#docked-window");
+  /** Gets the focus back. */
+  opener = /** @type {HTMLElement} */ (document.activeElement);
+
+  /** @param {Dock} dock @param {State} state */
+  constructor(dock, { source, size, subject }) {
+    const { element } = this;
+    this.dock = dock;
+    this.size = size;
+    this.subject = subject;
+    if (!COMPOSE.test(source)) {
+      findAll("input", element).forEach((field) => field.remove()); // The form will have values for them.
+    }
+    this.frame = new FormFrame(find(".form-frame", element), source, {
+      changed: () => {
+        this.subject = this.frame.form?.fields.subject.value ?? subject;
+        dock.update();
+      },
+      status: (text) => (find("small", element).textContent = text),
+      left: () => this.resize("minimized"),
+      failed: () => this.resize(this.size === "large" ? "large" : "normal"),
+      ended: () => this.#remove(),
+      reopen: (url) => dock.open(url),
+    });
+    find("[name=title]", element).onclick = () => this.resize(this.size === "minimized" ? "normal" : "minimized");
+    find("[name=minimize]", element).onclick = () => this.resize("minimized");
+    find("[name=enlarge]", element).onclick = () => this.resize("large");
+    find("[name=shrink]", element).onclick = () => this.resize("normal");
+    find("[name=close]", element).onclick = () => this.close();
+  }
+
+  render() {
+    const title = find("[name=title]", this.element);
+    this.element.dataset.size = this.size;
+    this.frame.box.hidden = this.size === "minimized";
+    title.setAttribute("aria-expanded", String(this.size !== "minimized"));
+    find("bdi", title).textContent = this.subject.trim() || tr("New message");
+  }
+
+  /** @param {Size} size */
+  resize(size) {
+    const hadFocus = this.element.contains(document.activeElement);
+    if (size !== "minimized") {
+      this.dock.windows.forEach((each) => (each.size = "minimized"));
+    }
+    this.size = size;
+    this.dock.update();
+    if (size !== "minimized") {
+      hideNotice(); // It would cover "Send".
+      this.frame.focus();
+    } else if (hadFocus) {
+      find("[name=title]", this.element).focus();
+    }
+  }
+
+  /** Save the draft and go away. If something would be lost, stay. */
+  async close() {
+    const { form, isChanged, isBroken, frame } = this.frame;
+    this.resize("minimized");
+    if (!form && isChanged && !isBroken) {
+      frame.addEventListener("compose-ready", () => setTimeout(() => this.close()));
+      return;
+    }
+    await form?.save();
+    if (form && !form.isSettled) {
+      this.resize("normal");
+    } else if (this.size === "minimized") {
+      this.#remove();
+      if (form?.isStored) {
+        showNotice(tr("The message is in the folder Drafts."), () => this.dock.open(this.frame.source));
+      }
+    }
+  }
+
+  #remove() {
+    const hadFocus = this.element.contains(document.activeElement);
+    this.element.remove();
+    this.dock.windows.delete(this);
+    this.dock.update();
+    if (hadFocus) {
+      find("main").focus({ preventScroll: true }); // if the opener is gone
+      this.opener.focus({ preventScroll: true });
+    }
+  }
+}
+
+class Dock {
+  /** @type {Set<DockedWindow>} */
+  windows = new Set();
+  #element = copyOf("#dock");
+
+  start() {
+    stored.read()?.forEach((state) => this.#add(state));
+    this.update();
+    document.addEventListener("click", (event) => {
+      const link = clickedLink(event);
+      if (link && link.origin === location.origin && COMPOSE.test(link.pathname)) {
+        event.preventDefault();
+        link.closest(":popover-open")?.hidePopover();
+        this.open(link.pathname + link.search);
+      }
+    });
+    addEventListener("popstate", () => this.#fillsScreen() && !history.state?.isWriting && this.#open()?.resize("minimized"));
+    // A page that the browser has kept may have older windows than the tab.
+    addEventListener("pageshow", ({ persisted }) => persisted && (this.windows.size || stored.read()?.length) && location.reload());
+  }
+
+  /** Open the form at `source`, or return to it if nothing was written there. @param {string} source */
+  open(source) {
+    const unused = [...this.windows].find(({ frame }) => frame.source === source && !frame.isChanged);
+    (unused ?? this.#add({ source, size: "normal", subject: "" })).resize("normal");
+    [...this.windows].slice(0, -MAX_WINDOWS).forEach((each) => each.close());
+  }
+
+  /** Show and store the state of the windows. */
+  update() {
+    this.windows.forEach((each) => each.render());
+    if (!this.windows.size) {
+      this.#element.remove();
+    }
+    stored.save("", [...this.windows].map(({ frame, size, subject }) => ({ source: frame.source, size, subject })));
+    // A window that fills the screen has an entry in the history, so that Back leads to the page behind it.
+    if (this.#fillsScreen() && !history.state?.isWriting) {
+      history.pushState({ ...history.state, isWriting: true }, "");
+    } else if (!this.#open() && history.state?.isWriting) {
+      history.replaceState({ ...history.state, isWriting: false }, "");
+      history.back();
+    }
+  }
+
+  #open = () => [...this.windows].find(({ size }) => size !== "minimized");
+  #fillsScreen = () => this.#open() && matchMedia("(max-width: 44rem)").matches;
+
+  /** @param {State} state */
+  #add(state) {
+    const added = new DockedWindow(this, state);
+    if (!this.windows.size) {
+      find("main").after(this.#element);
+    }
+    this.windows.add(added);
+    this.#element.append(added.element);
+    return added;
+  }
+}
+
+export const dock = new Dock();
+
+const pageForm = /** @type {HTMLFormElement | null} */ (find("#compose"));
+if (!pageForm) {
+  dock.start();
+} else if (!frameElement) {
+  // A draft that is opened as a page leaves its window.
+  const isSame = (/** @type {State} */ { source }) => source.includes(fieldsOf(pageForm).token.value) || source === location.origin + location.pathname;
+  stored.save("", stored.read()?.filter((state) => !isSame(state)) ?? []);
+}

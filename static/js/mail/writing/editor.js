@@ -1,0 +1,195 @@
+// The editor for text with formatting, in messages and signatures.
+
+import "../../../vendor/dompurify/purify.min.js";
+import Squire from "../../../vendor/squire/squire.mjs";
+import { findAll } from "./elements.js";
+import { applyStyles, parseForeign, withoutStyles } from "./foreign-html.js";
+
+export const IMAGE_TYPE = /^image\/(png|jpeg|gif|webp)$/;
+/** The tag of each format, and Squire's methods that apply and remove it. @type {Record<string, string[]>} */
+const FORMATS = {
+  bold: ["B", "bold", "removeBold"],
+  italic: ["I", "italic", "removeItalic"],
+  underline: ["U", "underline", "removeUnderline"],
+  bullets: ["UL", "makeUnorderedList", "removeList"],
+  numbers: ["OL", "makeOrderedList", "removeList"],
+  quote: ["BLOCKQUOTE", "increaseQuoteLevel", "decreaseQuoteLevel"],
+  link: ["A"],
+  clear: ["", "removeAllFormatting"],
+};
+const INLINE_TAGS = ["B", "I", "U", "S", "SUB", "SUP", "CODE"];
+const SIZE = { class: "size" };
+const STRUCTURE = "h1, h2, h3, h4, h5, h6, li, blockquote, pre, table, dl";
+const LINE = "div, p, h1, h2, h3, h4, h5, h6, li, dt, dd, td, th";
+
+/** @typedef {{ file?: Blob, url?: string, key?: string }} Image It has a `key` while the draft contains it. */
+
+/** Return the name of an image that is part of the message (RFC 2392), or "". @param {HTMLElement} image */
+function nameOf({ dataset: { src = "" } }) {
+  try {
+    return src.startsWith("cid:") ? decodeURIComponent(src.slice(4)) : "";
+  } catch {
+    return "";
+  }
+}
+
+/** @param {Node} node @param {string} selector */
+const around = (node, selector) => (node instanceof Element ? node : node.parentElement)?.closest(`.editor :is(${selector})`);
+
+/** @param {Element | DocumentFragment} node */
+const isBlank = (node) => !/[^\s\u200b]/.test(node.textContent) && !node.querySelector("img, hr, table");
+
+/** Return whether a node begins or ends with a heading, list or the like. @param {Node} node @param {"firstChild" | "lastChild"} side @returns {boolean} */
+const hasStructureAt = (node, side) => node[side] instanceof Element && (node[side].matches(STRUCTURE) || hasStructureAt(node[side], side));
+
+export class Editor extends Squire {
+  /** The images of the message, by name. @type {Map<string, Image>} */
+  images = new Map();
+
+  /** @param {HTMLElement} root */
+  constructor(root) {
+    super(root, {
+      sanitizeToDOMFragment: (/** @type {string} */ html, /** @type {Editor} */ editor) => editor.parse(html),
+      tagAttributes: { blockquote: { type: "cite", dir: "auto" }, ul: { dir: "auto" }, ol: { dir: "auto" } },
+    });
+    this.root = root;
+    this._imageResizer.destroy(); // Its handles need styles that our content security policy forbids.
+    this.addEventListener("willPaste", (/** @type {CustomEvent} */ { detail }) => this.#keepStructure(detail.fragment));
+  }
+
+  /** @param {string} html */
+  parse(html) {
+    const fragment = parseForeign(html, /** @type {any} */ (globalThis).DOMPurify);
+    this.showImages(fragment);
+    return fragment;
+  }
+
+  /** @param {string} html */
+  load(html) {
+    this.setHTML(html);
+    // Text with colours of its own expects a white page, also in the dark theme.
+    this.root.classList.toggle("light", this.root.querySelector('[color], [bgcolor], [style*="color"]') !== null);
+  }
+
+  /** Return the HTML to send. */
+  value() {
+    // In a document without a window, so that browsers do not load the images.
+    const copy = document.implementation.createHTMLDocument("").importNode(this.root, true);
+    for (const image of findAll("img[data-src]", copy)) {
+      image.setAttribute("src", image.dataset.src ?? "");
+      delete image.dataset.src;
+    }
+    return copy.innerHTML.replace(/\u200b/g, "");
+  }
+
+  /** Images are shown from memory. Those on other servers are not loaded, but stay in the message. @param {ParentNode} root */
+  showImages(root) {
+    for (const image of findAll("img:not([src])", root)) {
+      const [, type, data] = /^data:([^;]+);base64,(.*)/s.exec(image.dataset.src ?? "") ?? [];
+      if (IMAGE_TYPE.test(type)) {
+        image.dataset.src = this.#addImage(new Blob([Uint8Array.from(atob(data), (char) => char.charCodeAt(0))], { type }));
+      }
+      const known = this.images.get(nameOf(image));
+      if (known?.file) {
+        image.setAttribute("src", (known.url ??= URL.createObjectURL(known.file)));
+      }
+    }
+  }
+
+  /** Return the address of a new image in the message. @param {Blob} file */
+  #addImage(file) {
+    const id = [...crypto.getRandomValues(new Uint8Array(16))].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+    const name = file.type.replace("image/", `${id}.`);
+    this.images.set(name, { file });
+    return `cid:${name}`;
+  }
+
+  /** @param {File} file */
+  insertImageFile(file) {
+    this.insertHTML(`<img src="${this.#addImage(file)}" alt="" style="max-width: 100%">`);
+  }
+
+  /** Return those of `images` that are in the text. */
+  usedImages() {
+    const names = findAll("img", this.root).map(nameOf);
+    return new Map([...this.images].filter(([name]) => names.includes(name)));
+  }
+
+  /** @param {string} name @returns {boolean} */
+  has(name) {
+    return this.hasFormat(FORMATS[name][0]);
+  }
+
+  /** Apply a format to the selected text, or remove it. @param {string} name */
+  format(name) {
+    this[FORMATS[name][this.has(name) ? 2 : 1]]();
+  }
+
+  selectedLink() {
+    return around(this.getSelection().commonAncestorContainer, "a");
+  }
+
+  /** Set the size of the selected text, for example "18px". The normal size is "". @param {string} size */
+  setSize(size) {
+    const added = size && { tag: "SPAN", attributes: { ...SIZE, "data-style": `font-size: ${size}` } };
+    this.changeFormat(added, { tag: "SPAN", attributes: SIZE });
+    applyStyles(this.root);
+  }
+
+  /**
+   * Begin a new line with the formats that the toolbar shows. Squire takes those of the last character.
+   *
+   * @param {boolean} isLineBreak @param {Range} [range]
+   */
+  splitBlock(isLineBreak, range) {
+    const size = () => /** @type {HTMLElement} */ (around(this.getSelection().startContainer, ".size"))?.style.fontSize ?? "";
+    const [wanted, wantedSize] = [INLINE_TAGS.filter((tag) => this.hasFormat(tag)), size()];
+    super.splitBlock(isLineBreak, range);
+    // Without steps of their own, one Undo takes back the line and nothing else.
+    this.saveUndoState = () => {};
+    for (const tag of INLINE_TAGS.filter((each) => wanted.includes(each) !== this.hasFormat(each))) {
+      this.changeFormat(wanted.includes(tag) && { tag }, !wanted.includes(tag) && { tag });
+    }
+    if (size() !== wantedSize) {
+      this.setSize(wantedSize);
+    }
+    this.saveUndoState = super.saveUndoState;
+    return this;
+  }
+
+  /**
+   * Squire merges the first and last pasted blocks with the text around the cursor. Give it empty ones for that.
+   *
+   * @param {DocumentFragment} fragment
+   */
+  #keepStructure(fragment) {
+    const { startContainer, startOffset, endContainer, endOffset } = this.getSelection();
+    const [first, last] = [around(startContainer, LINE), around(endContainer, LINE)];
+    if (!first || !last || around(first, "td, th")) {
+      return;
+    }
+    const [before, after] = [new Range(), new Range()];
+    before.selectNodeContents(first);
+    before.setEnd(startContainer, startOffset);
+    after.selectNodeContents(last);
+    after.setStart(endContainer, endOffset);
+    const [isAtStart, isAtEnd] = [isBlank(before.cloneContents()), isBlank(after.cloneContents())];
+    if (!isAtStart && !isAtEnd && findAll(LINE, fragment).length === 1) {
+      return; // Words of a heading become part of a sentence.
+    }
+    if (hasStructureAt(fragment, "lastChild") && !isAtEnd) {
+      fragment.append(this.createDefaultBlock());
+    }
+    if (hasStructureAt(fragment, "firstChild")) {
+      const spacer = fragment.insertBefore(this.createDefaultBlock(), fragment.firstChild);
+      queueMicrotask(() => [spacer, first].filter(isBlank).forEach((line) => line.remove()));
+    }
+  }
+
+  /** Squire calls this to undo and redo. @param {string} html */
+  _setRawHTML(html) {
+    super._setRawHTML(withoutStyles(html));
+    applyStyles(this.root);
+    return this;
+  }
+}

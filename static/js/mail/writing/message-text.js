@@ -1,0 +1,133 @@
+// The text of the message and its images: in the editor, or without formatting in a text area.
+
+import { postForm, request } from "../../core/http.js";
+import { Editor, IMAGE_TYPE } from "./editor.js";
+import { fieldsOf, find, findAll, targetOf } from "./elements.js";
+import { swapInEditor, swapInText } from "./signature.js";
+import { connectToolbar } from "./toolbar.js";
+
+/** @import { Signature } from "./signature.js" */
+
+export class MessageText {
+  editor = new Editor(find("#editor"));
+  #area = /** @type {HTMLTextAreaElement} */ (find("#text"));
+  /** From when the formatting was removed. @type {{ html: string, text: string, images: HTMLElement[] } | undefined} */
+  #unformatted;
+
+  /** @param {HTMLFormElement} form @param {import("./attachments.js").Attachments} attachments */
+  constructor(form, attachments) {
+    this.form = form;
+    this.attachments = attachments;
+    connectToolbar(find("#formatting"), this.editor);
+    for (const { dataset } of findAll("#images li")) {
+      this.#loadImage(dataset).catch(() => {}); // The message is sent with it, but the editor does not show it.
+    }
+    find("#images").remove();
+    this.editor.load(/** @type {HTMLTextAreaElement} */ (find("#html")).value);
+    this.editor.moveCursorToStart();
+    if (frameElement) {
+      this.#area.setSelectionRange(0, 0);
+    }
+    form.addEventListener("formdata", ({ formData }) => this.#addTo(formData));
+    form.addEventListener("paste", (event) => this.#pasteFiles(event), true);
+    this.#followSender();
+  }
+
+  get isPlain() {
+    return this.form.classList.contains("plain");
+  }
+
+  get value() {
+    return this.isPlain ? this.#area.value : this.editor.value();
+  }
+
+  /** The images in the text that the draft lacks. */
+  get newImages() {
+    return [...(this.isPlain ? [] : this.editor.usedImages())].flatMap(([name, { file, key }]) => (file && !key ? { name, file } : []));
+  }
+
+  /** @param {Record<string, string>} keys of the images in the draft, by name */
+  setStored(keys = {}) {
+    this.editor.images.forEach((image, name) => (image.key = keys[name] ?? image.key));
+  }
+
+  focus() {
+    (this.isPlain ? this.#area : this.editor).focus();
+  }
+
+  /** Switch between plain and formatted text. Throws RequestFailed. */
+  async convert() {
+    let before, text;
+    do {
+      before = this.value;
+      ({ text } = await postForm(`${this.form.dataset.url}/convert`, new FormData(this.form)));
+    } while (this.value !== before); // The user has written more meanwhile.
+    if (this.form.classList.toggle("plain")) {
+      // The images become attachments, but not those of a quoted message.
+      const images = fieldsOf(this.form).kind.value === "reply" ? [] : [...this.editor.usedImages().values()];
+      const files = images.flatMap(({ file }) => (file ? new File([file], file.type.replace("/", "."), { type: file.type }) : []));
+      this.#unformatted = { html: before, text, images: this.attachments.add(files) };
+      this.#area.value = text;
+    } else {
+      // A text that was not changed since gets its formatting back.
+      const { html, images } = this.#unformatted?.text === before ? this.#unformatted : { html: text, images: [] };
+      this.editor.load(html);
+      images.forEach((item) => this.attachments.remove(item));
+    }
+    find("#convert").setAttribute("aria-pressed", String(this.isPlain));
+    this.focus();
+  }
+
+  /** Keep an image in memory, because its address changes when the draft is saved again. @param {DOMStringMap} item */
+  async #loadImage({ name = "", url, key }) {
+    const image = { key };
+    this.editor.images.set(name, image);
+    Object.assign(image, { file: await (await request(url)).blob() });
+    this.editor.modifyDocument(() => this.editor.showImages(this.editor.root));
+  }
+
+  /** @param {FormData} data */
+  #addTo(data) {
+    const used = this.isPlain ? null : this.editor.usedImages();
+    if (used) {
+      data.delete("text");
+      data.append("html", this.value);
+    }
+    for (const [name, image] of this.editor.images) {
+      if (image.key && used?.has(name)) {
+        data.append("keep", image.key);
+      } else if (image.file) {
+        image.key = ""; // The draft loses it. It can return by Undo or Paste, and is then sent again.
+      }
+    }
+  }
+
+  /** Insert or attach files before the editor gets the event. @param {ClipboardEvent} event */
+  #pasteFiles(event) {
+    // If there is text, the file is only a picture of it, for example from a spreadsheet.
+    if (event.clipboardData?.files.length && !event.clipboardData.types.includes("text/plain")) {
+      event.preventDefault();
+      event.stopPropagation();
+      const isInText = this.editor.root.contains(targetOf(event));
+      for (const file of event.clipboardData.files) {
+        isInText && IMAGE_TYPE.test(file.type) ? this.editor.insertImageFile(file) : this.attachments.add([file]);
+      }
+    }
+  }
+
+  #followSender() {
+    const [{ editor }, { sender }] = [this, fieldsOf(this.form)];
+    /** @returns {Signature} */
+    const chosen = () => JSON.parse(sender.selectedOptions[0]?.dataset.signature ?? sender.dataset.signature);
+    // The sender may have been changed before this script has loaded. Then that event is repeated.
+    let inserted = sender && JSON.parse(sender.querySelector("[selected]")?.dataset.signature ?? sender.dataset.signature);
+    sender?.addEventListener("change", () => {
+      if (this.isPlain) {
+        const text = swapInText(this.value, inserted.text, chosen().text);
+        [this.#area.value, inserted] = text === null ? [this.value, inserted] : [text, chosen()];
+      } else if (swapInEditor(editor.root, editor.parse(inserted.html), editor.parse(chosen().html))) {
+        inserted = chosen();
+      }
+    });
+  }
+}

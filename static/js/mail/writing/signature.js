@@ -1,0 +1,65 @@
+// Exchanges the signature in a message. It is found by its content, so also in a draft and after a change to plain text.
+// One that the user has edited or removed is not found, and nothing typed is lost.
+
+import { findAll } from "./elements.js";
+
+/** @typedef {{ text: string, html: string }} Signature */
+
+const FORWARDED = /^-{10} .+ -{10}$/;
+
+/** @param {string} text */
+const letters = (text) => text.replace(/[\s\u200b]/g, "");
+
+/** @param {Element} block */
+const contentOf = (block) => letters(block.textContent) + findAll("img, hr", block).map((each) => each.dataset.src ?? "-").join("");
+
+/**
+ * Return the first line of a signature and the line after it, or null. An empty one is at `end`.
+ *
+ * @param {string[]} lines @param {string} signature @param {number} end
+ */
+function locate(lines, signature, end) {
+  if (!signature) {
+    return [end, end];
+  }
+  for (let first = lines.length - 1; first >= 0; first--) {
+    let [next, length] = [first, 0];
+    while (lines[first] && next < lines.length && signature.startsWith(lines[next], length)) {
+      length += lines[next++].length;
+      if (length === signature.length) {
+        return [first, next];
+      }
+    }
+  }
+  return null;
+}
+
+/** Return a plain text with another signature, or null. @param {string} text @param {string} old @param {string} next */
+export function swapInText(text, old, next) {
+  const lines = text.split("\n");
+  const indexOr = (/** @type {number} */ index) => (index < 0 ? lines.length : index);
+  const own = lines.slice(0, indexOr(lines.findIndex((line) => FORWARDED.test(line))));
+  const introduction = indexOr(own.findIndex((_, index) => own[index + 1]?.startsWith(">")));
+  const place = locate(own.map(letters), letters(old), Math.min(introduction, own.length));
+  if (place) {
+    const space = !old && next && (place[0] < 2 || lines[place[0] - 1]) ? [""] : [];
+    lines.splice(place[0], place[1] - place[0], ...space, ...(next ? [next] : []));
+  }
+  return place && lines.join("\n");
+}
+
+/** Return whether it has succeeded. @param {HTMLElement} root @param {DocumentFragment} old @param {DocumentFragment} next */
+export function swapInEditor(root, old, next) {
+  const blocks = [...root.children];
+  const quote = blocks.findIndex((block) => block.matches(".gmail_quote"));
+  const own = blocks.slice(0, quote < 0 ? undefined : quote).map(contentOf);
+  const place = locate(own, [...old.children].map(contentOf).join(""), own.length);
+  if (place) {
+    if (place[0] === 0 || (!old.firstChild && next.firstChild && (own.length < 2 || own.at(-1)))) {
+      next.prepend(Object.assign(root.ownerDocument.createElement("div"), { innerHTML: "<br>" }));
+    }
+    root.insertBefore(next, blocks[place[1]] ?? null);
+    blocks.slice(...place).forEach((block) => block.remove());
+  }
+  return Boolean(place);
+}

@@ -1,0 +1,53 @@
+// Keeps the unsaved changes of a message in the tab while the page is reloaded, and puts them back into the form.
+// Other ways back to the page show the saved draft, which may have been changed elsewhere meanwhile.
+
+import { Drafts } from "../../core/drafts.js";
+import { userName } from "../../core/http.js";
+import { fieldsOf, find, findAll } from "./elements.js";
+
+/** @import { Attached } from "./attachments.js" */
+
+// Within this time, a form in a frame follows the user to the next page.
+const FOLLOWING_MS = 30_000;
+
+const messages = new Drafts(`unsaved-message:${userName}`, { isPerTab: true });
+
+/** @param {HTMLFormElement} form @param {Attached[]} unsaved */
+export function keepUnsaved(form, unsaved) {
+  const data = new FormData(form);
+  const cloud = unsaved.filter(({ path }) => path);
+  const uploading = unsaved.filter(({ path }) => !path).map(({ name }) => name);
+  const fields = { ...Object.fromEntries(data), csrf: "", keep: data.getAll("keep") };
+  messages.save(`:${fieldsOf(form).token.value}`, { ...fields, cloud, uploading, url: location.href, until: Date.now() + FOLLOWING_MS });
+}
+
+/** @param {HTMLFormElement} form */
+export const forgetUnsaved = (form) => messages.remove(`:${fieldsOf(form).token.value}`);
+
+/** Return the files of Files that have to be attached again, or null without changes. @param {HTMLFormElement} form @returns {Attached[] | null} */
+export function restoreUnsaved(form) {
+  const isReload = /** @type {PerformanceNavigationTiming} */ (parent.performance.getEntriesByType("navigation")[0])?.type === "reload";
+  let message;
+  for (const name of messages.names()) {
+    const kept = messages.read(name);
+    const [isHere, isValid] = [kept?.url === location.href, isReload || (frameElement && Date.now() < kept?.until)];
+    message = isHere && isValid ? kept : message;
+    if (isHere || !isValid) {
+      messages.remove(name);
+    }
+  }
+  if (!message) {
+    return null;
+  }
+  for (const name of ["token", "to", "cc", "bcc", "subject", "text", "html"].filter((each) => each in message)) {
+    fieldsOf(form)[name].value = message[name];
+  }
+  findAll("#sender option").forEach((option) => option.toggleAttribute("selected", option.textContent === message.sender));
+  find("#convert").setAttribute("aria-pressed", String(form.classList.toggle("plain", !("html" in message))));
+  for (const item of findAll("#attachments li")) {
+    if (!message.keep.includes(item.querySelector("input")?.value) && !message.uploading.includes(find("bdi", item).textContent)) {
+      item.remove();
+    }
+  }
+  return message.cloud;
+}
