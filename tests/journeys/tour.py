@@ -49,7 +49,7 @@ AREAS: Final = {
     ],
     "files": [
         *_pages("/files", "Photos/ lab/"),
-        *_pages("/file", "recent shared storage trash search?q=turin"),
+        *_pages("/file", "recent shared shared-with-me storage trash search?q=turin"),
         Stop("/files/", clicks=('[data-tool="new-folder"]',)),
         Stop("/files/", clicks=('a[href*="budget"]',), opened=".viewer table"),
         Stop("/files/Photos/", clicks=('a[href*="turin-2"]',), opened=".viewer .next"),

@@ -11,6 +11,7 @@ from penncloud.services.files.contents.pictures import Pictures
 from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.documents.pasted_pictures import MAX_PICTURE_BYTES, PastedPictures
 from penncloud.services.files.documents.relative_paths import find_for_visitor, parse_path
+from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.entries import Entry, FilesError, NoSuchEntry, ReadOnly
@@ -93,7 +94,7 @@ class Neighbours(Pages):
             is_top = (await self._cloud.files.open_link(guest.token)).entry.id == entry.id
             url = quote("/".join(("/s", guest.token, *(() if is_top else names))))
         _, sign, fragment = reference.partition("#")
-        query = "" if entry.is_folder else "?preview=1"
+        query = page_query(entry)
         return see_other(request, f"{url}{query}{sign}{quote(fragment, safe='%=&')}")
 
     async def _find_picture(self, request: WebRequest, document_id: str) -> tuple[str, Entry]:

@@ -109,9 +109,9 @@ class PictureTests(PictureCase):
         self.do(self.cloud.files.home("bob").rename(Item(ROOT, "Lab"), "Theirs"))
         token = self.do(self.shares.create_link(self.folder)).token
         for user, path, url in (
-            ("ann", "b%20c.md#top", "/files/Lab/b%20c.md?preview=1#top"),
-            ("bob", "b%20c.md", "/files/Theirs/b%20c.md?preview=1"),
-            ("eve", f"b%20c.md&link={token}", f"/s/{token}/b%20c.md?preview=1"),
+            ("ann", "b%20c.md#top", "/files/Lab/b%20c.md?open=1#top"),
+            ("bob", "b%20c.md", "/files/Theirs/b%20c.md?open=1"),
+            ("eve", f"b%20c.md&link={token}", f"/s/{token}/b%20c.md?open=1"),
             ("eve", f".&link={token}", f"/s/{token}"),
         ):
             self.assertEqual(self.get(user, path, "link").find(r"(?i)location: (\S+)"), url)
