@@ -1,4 +1,5 @@
 // Lets each part open where the user has left it. A page takes part with `data-place` on any element.
+// With the value "exact", the part opens at its beginning if that address redirects.
 
 import { isPlainClick, leaveTo } from "./leaving.js";
 
@@ -18,7 +19,8 @@ export function rememberPlace() {
 export function followPlaces() {
   const returning = sessionStorage.getItem(RETURNING);
   sessionStorage.removeItem(RETURNING);
-  if (returning && document.querySelector("[data-missing]")) {
+  const isRedirected = returning && localStorage.getItem(PREFIX + returning) !== location.pathname + location.search;
+  if (returning && document.querySelector(isRedirected ? "[data-missing], [data-place=exact]" : "[data-missing]")) {
     localStorage.removeItem(PREFIX + returning);
     location.replace(returning);
     return;
