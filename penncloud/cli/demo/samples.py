@@ -183,6 +183,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await _add_files(cloud)
         await _add_mails(cloud)
         await _add_junk(cloud)
+        await _add_labels(cloud)
         await _add_mail_rules(cloud)
         await add_teams(cloud, PEOPLE)
         await add_shared_calendars(cloud, PEOPLE)
@@ -258,6 +259,15 @@ async def _add_junk(cloud: Cloud) -> None:
     async with mailbox.storing(compose(message, "boundary")) as stored:
         entry = evolve(stored, return_path="bulk@mailer.example", junk_reason=str(FORGED_SENDER))
         await mailbox.additions.add(JUNK, entry)
+
+
+async def _add_labels(cloud: Cloud) -> None:
+    mailbox = cloud.mail.mailbox(PEOPLE[0])
+    for name, colour, uids in (("Work", 5, (3, 7)), ("Research", 2, (2, 4, 7)), ("To Do", 1, (1,))):
+        label = await mailbox.label_list.create(name, colour)
+        await mailbox.editor.change_flags("inbox", uids, frozenset({label.keyword}).union)
+    for name in ("Projects", "Projects/Compiler"):
+        await mailbox.folder_list.create(name)
 
 
 async def _add_mail_rules(cloud: Cloud) -> None:

@@ -49,6 +49,8 @@ async def export_mailbox(
     filters = [each | {"folder": names.get(each["folder"])} for each in settings.pop("filters")]
     del settings["has_push"], settings["junk_model"]
     settings["image_senders"] = await image_senders(mailbox)
+    if labels := await mailbox.labels():
+        settings["labels"] = msgspec.to_builtins(labels)
     written_to = [{"name": each.name, "address": each.address} for each in recent]
     yield json_file("settings.json", settings)
     yield json_file("filters.json", filters)

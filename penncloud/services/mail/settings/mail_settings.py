@@ -84,7 +84,7 @@ class MailSettings(msgspec.Struct, frozen=True):
         filters = []
         for each in self.filters:
             kept = tuple(x for x in each.forward_to if x not in ended)
-            if kept or each.folder or each.marks_read or each.stars:
+            if kept or each.folder or each.flags:
                 filters.append(replace(each, forward_to=kept))
         kept = tuple(x for x in self.forwarding.addresses if x not in ended)
         forwarding = AutoForward(kept, self.forwarding.keep_copy or not kept)
