@@ -34,7 +34,7 @@ from tests.rights.world import World
 _LOGIN_RECORDS = frozenset({"throttle", "audit-failures", "audit-logins"})
 # Kinds of rows that a user writes with their own data, although they do not have that user's name.
 _UNOWNED = _LOGIN_RECORDS | {"audit", "jobs", "blob", "preview", "message", "mail-intents"}
-_UNOWNED |= {"presence", "people", "push-key"}
+_UNOWNED |= {"presence", "people", "push-key", "chat-statuses"}
 
 
 @cache
