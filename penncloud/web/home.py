@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from datetime import UTC, date, datetime, timedelta, tzinfo
+from datetime import UTC, datetime
 from functools import partial
 from sys import getsizeof
 from typing import Any, Final
@@ -54,7 +54,7 @@ class _HomePage(Pages):
         news, today, mail, files, (checklists, storage) = await self._parts.get_many(
             {
                 ("news", key, csrf): partial(self._news, user, csrf),
-                ("today", key, day): partial(self._today, user, zone, day),
+                ("today", key, day, csrf): partial(self._events.today, user, zone, day, csrf),
                 ("mail", key): partial(self._mail, user),
                 ("files", key): partial(self._files, user),
                 ("account", key, csrf): partial(self._checklists_and_storage, user, csrf),
@@ -75,11 +75,6 @@ class _HomePage(Pages):
     async def _news(self, user: str, csrf: str) -> str:
         values = await list_values(self._cloud, user, is_home=True)
         return self._context.part("notifications/list.html", csrf=csrf, **values)
-
-    async def _today(self, user: str, zone: tzinfo, day: date) -> str:
-        views = await self._cloud.calendars.of(user)
-        listing = await self._events.between(views, day, day + timedelta(1), zone)
-        return self._context.part("calendars/today.html", today=listing)
 
     async def _mail(self, user: str) -> str:
         mailbox = self._cloud.mail.shared.own(user).mailbox

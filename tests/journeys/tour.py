@@ -86,7 +86,7 @@ AREAS: Final = {
             for view in ("week", "month")
         ),
         Stop(_AGENDA),
-        Stop("/calendar?view=tasks"),
+        Stop("/tasks"),
         *_pages("/calendar", "new add import rooms subscriptions preferences"),
         Stop(_AGENDA, links=('a[href*="/events/"]:has-text("Grant planning")',)),
         Stop(_AGENDA, links=('#calendars a[href$="/settings"]',)),

@@ -17,6 +17,7 @@ from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._sidebar import Sidebar
+from penncloud.web.calendars._task_rows import tasks_for_grid
 from penncloud.web.calendars._typed import read_day
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
@@ -70,7 +71,9 @@ def mount(app: Application, context: WebContext) -> None:
         left_at = "" if request.query.text("view", "") else request.cookie(_DAY_COOKIE)
         day = read_day(request.query.text("date", left_at)) or now.date()
         calendars = await context.cloud.calendars.of(request.login.name)
-        listing = await events.between(calendars, *_days(view, day), zone)
+        today = now.date() if view in ("day", "week") else None  # Only these show tasks.
+        listing = await events.between(calendars, *_days(view, day), zone, today)
+        tasks = tasks_for_grid(listing.tasks, now.date())
         state: dict[str, Any] = {
             "view": view,
             "date": day,
@@ -78,7 +81,7 @@ def mount(app: Application, context: WebContext) -> None:
             "zone": str(zone),
             "offset": _offset_text(now),
             "version": version_of(calendars),
-            "events": [each.for_grid for each in listing.events],
+            "events": [*(each.for_grid for each in listing.events), *tasks],
         }
         previous, following = _neighbours(view, day)
         return await context.long_page(

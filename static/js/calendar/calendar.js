@@ -4,11 +4,11 @@
 import { subscribe } from "../core/events.js";
 import { postForm } from "../core/http.js";
 import { isComposing, shortcutKey, tr, trc } from "../core/i18n.js";
-import { leaveTo } from "../core/leaving.js";
 import { onContextMenu } from "../core/menu.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
 import { showNotice } from "../core/notice.js";
 import { onSwipe } from "../core/swipe.js";
+import { openTask } from "../tasks/dialog.js";
 import { beginLoading, changes, expected, isSending, perform, presentOf, showResult } from "./changes.js";
 import { addDays, addMonths, startOfWeek } from "./dates.js";
 import { answering, changeOfForm, deletionOf, pathOf } from "./effects.js";
@@ -239,7 +239,7 @@ const goTo = (date) => navigation.go(addressOf({ ...chosen(), date }));
 const smallMonth = connectSidebar(goTo);
 
 const eventActions = {
-  open: (event) => (event.isTask ? leaveTo(event.url) : panel.open(event.url, event.title)),
+  open: (event) => (event.isTask ? openTask(event.url) : panel.open(event.url, event.title)),
   edit: (event) => panel.open(pathOf(event.url, "edit"), tr("Edit event"), isWhole(event) ? event.title : null),
   accept: (event) => reply(event, "ACCEPTED"),
   decline: (event) => reply(event, "DECLINED"),
