@@ -90,7 +90,9 @@ def json_keys(line, value):
 def fields():
     """Yield the names that routes read from forms and queries."""
     for path in (ROOT / "penncloud/web").rglob("*.py"):
-        for name in re.findall(r'(?:form|query|fields)[()]*\.\w+\(\s*"([\w-]+)"', path.read_text()):
+        for name in re.findall(
+            r'(?:form|query|fields)[()]*(?:\.\w+\(|,)\s*"([\w-]+)"', path.read_text()
+        ):
             yield f"field {name}"
 
 
