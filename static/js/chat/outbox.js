@@ -1,14 +1,13 @@
 // Own messages until the server has stored them.
 //
-// They are in localStorage, so they outlast the page, and any page of the chat sends them. All attempts have the same id, so a
-// message is stored once, also if two tabs send it.
+// Any page of the chat sends them. All attempts have the same id, so a message is stored once, also if two tabs send it.
 
 import { userName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
+import { Outbox } from "../core/outbox.js";
 import { channelUrl, insist } from "./requests.js";
 
-const PREFIX = `chat-outbox/${userName}/`;
 const MAX_WAITING = 20;
 // The server remembers the id of a message for longer than this.
 const MAX_AGE_DAYS = 3;
@@ -20,33 +19,26 @@ const TAKE_OVER_MS = 5000;
  * "stored", with the `detail.change` for the lists, and "refused", with `detail.problem`, which the listener that gives the text
  * back to the user cancels. "change" follows every change of the outbox.
  */
-class Outbox extends EventTarget {
+class ChatOutbox extends EventTarget {
   /** Whether the last attempt has got no answer. */
   isDelayed = false;
-  #entries = new Map(); // by id, oldest first
+  #outbox = new Outbox(`chat-outbox/${userName}/`);
+  #entries = this.#outbox.entries;
   #isSending = false;
   #refused = new Set(); // ids
   #written = new WeakSet(); // the entries that were added on this page
 
   constructor() {
     super();
-    addEventListener("storage", ({ key, newValue }) => {
-      if (key?.startsWith(PREFIX) && newValue) {
-        setTimeout(() => this.#takeOver(key), TAKE_OVER_MS);
-      } else if (key?.startsWith(PREFIX)) {
-        this.remove(key.slice(PREFIX.length));
-      }
-    });
+    const { stored } = this.#outbox;
+    stored.onChange((id) => (stored.read(id) ? setTimeout(() => this.#takeOver(id), TAKE_OVER_MS) : this.remove(id)));
   }
 
   /** Send an entry of another tab if it still waits. That tab may have been closed. */
-  #takeOver(key) {
-    const entry = JSON.parse(localStorage.getItem(key));
-    if (entry) {
-      this.#entries.set(entry.id, entry);
-      this.#tell("change");
-      this.send();
-    }
+  #takeOver(id) {
+    this.#outbox.takeOver(id);
+    this.#tell("change");
+    this.send();
   }
 
   entriesOf(channel) {
@@ -55,9 +47,10 @@ class Outbox extends EventTarget {
 
   /** Send the stored entries. One that was refused gets another attempt only when its `channel` is open. */
   resume(channel) {
-    const isDue = (entry) => !this.#entries.has(entry.id) && (entry.channel === channel || !this.#refused.has(entry.id));
-    for (const entry of load().filter(isDue)) {
-      this.#entries.set(entry.id, entry);
+    const found = this.#outbox.stored.names().map((id) => this.#outbox.stored.read(id));
+    const isDue = (entry) => entry && (entry.channel === channel || !this.#refused.has(entry.id));
+    for (const entry of found.filter(isDue).sort((a, b) => a.createdMs - b.createdMs)) {
+      this.#outbox.takeOver(entry.id);
     }
     this.#tell("change");
     this.send();
@@ -74,20 +67,15 @@ class Outbox extends EventTarget {
       }
       return;
     }
-    this.#entries.set(entry.id, entry);
-    try {
-      localStorage.setItem(PREFIX + entry.id, JSON.stringify(entry));
-    } catch {
-      // The storage is full. This page still sends the message.
-    }
+    this.#outbox.put(entry.id, entry);
     this.#tell("change");
     this.send();
   }
 
   /** Drop an entry whose message is stored or refused. */
   remove(id) {
-    if (this.#entries.delete(id)) {
-      localStorage.removeItem(PREFIX + id);
+    if (this.#entries.has(id)) {
+      this.#outbox.remove(id);
       this.#tell("change");
     }
   }
@@ -160,13 +148,7 @@ class Outbox extends EventTarget {
   }
 }
 
-export const outbox = new Outbox();
-
-function load() {
-  const keys = Object.keys(localStorage).filter((key) => key.startsWith(PREFIX));
-  const entries = keys.map((key) => JSON.parse(localStorage.getItem(key))).filter(Boolean);
-  return entries.sort((a, b) => a.createdMs - b.createdMs);
-}
+export const outbox = new ChatOutbox();
 
 function newId() {
   const bytes = crypto.getRandomValues(new Uint8Array(16));

@@ -6,12 +6,15 @@
 // "status", "state" (see `state`), and "refused" (the detail has the `reason`, and the `text` that could not be stored).
 
 import { Y } from "../../vendor/editor/libraries.mjs";
+import { Drafts } from "../core/drafts.js";
+import { Outbox } from "../core/outbox.js";
 import { crc32, fromBase64, toBase64, toUtf8 } from "./bytes.js";
 import { Connection } from "./connection.js";
-import { Outbox } from "./outbox.js";
 
 const CURSOR_MS = 100;
 const KEEP_TEXT_MS = 2_000;
+// Updates are joined up to this size, which keeps them within the server's limit on insertions.
+const JOINED_BYTES = 4_000;
 
 export class SharedDocument extends EventTarget {
   /** The others who have the document open, by their keys. */
@@ -26,17 +29,19 @@ export class SharedDocument extends EventTarget {
   #me = "";
   #isReady = false;
   #connection;
-  #outbox;
-  #outboxes;
-  #sending = null;
+  #outbox; // by tab, its unconfirmed `{generation, updates}`, in Base64
+  #texts; // by tab, the whole text, in case the server cannot merge these
+  #sending = null; // the tab whose oldest update is on its way
+  #lastSent = "";
   #cursor = "";
   #cursorTimer = null;
 
   /** `url` returns the path of the socket. `storageKey` names the user and the document. */
   constructor(url, storageKey) {
     super();
-    this.#outbox = new Outbox(`${storageKey}:${this.#tab}`);
-    this.#outboxes = [...Outbox.others(`${storageKey}:`), this.#outbox];
+    this.#outbox = new Outbox(`${storageKey}:`);
+    this.#outbox.stored.names().forEach((tab) => this.#outbox.takeOver(tab));
+    this.#texts = new Drafts(`text:${storageKey}:`, { isText: true });
     this.#connection = new Connection(url, {
       opened: () => this.#greet(),
       received: (message) => this.#receive(message),
@@ -57,7 +62,11 @@ export class SharedDocument extends EventTarget {
   }
 
   get hasUnconfirmed() {
-    return this.#outboxes.some((each) => !each.isEmpty);
+    return this.#outbox.entries.size > 0;
+  }
+
+  get #ownEdits() {
+    return this.#outbox.entries.get(this.#tab);
   }
 
   get isKept() {
@@ -108,8 +117,8 @@ export class SharedDocument extends EventTarget {
   }
 
   #keepText() {
-    if (!this.#outbox.isEmpty) {
-      this.#outbox.text = this.text.toString();
+    if (this.#ownEdits) {
+      this.#texts.save(this.#tab, this.text.toString());
     }
   }
 
@@ -148,16 +157,15 @@ export class SharedDocument extends EventTarget {
         this.#tell("status");
         break;
       case "checksum":
-        if (this.#outbox.isEmpty && crc32(toUtf8(this.#latest.doc.getText("text").toString())) !== message.value) {
+        if (!this.#ownEdits && crc32(toUtf8(this.#latest.doc.getText("text").toString())) !== message.value) {
           this.#connection.send({ type: "differs" });
         }
         break;
       case "stored":
-        this.#sending.remove(1);
-        this.#sending = null;
+        this.#dropUpdates(1);
         break;
       case "refused":
-        this.#giveUp(this.#sending, message.reason);
+        this.#giveUp(message.reason);
         break;
       case "ended":
         this.ending = message.reason;
@@ -170,7 +178,7 @@ export class SharedDocument extends EventTarget {
     const { doc } = this.#latest;
     Y.transact(doc, () => updates.forEach((each) => Y.applyUpdate(doc, fromBase64(each))), this, false);
     // Not already at "stored": the merged edit is in the message after that.
-    if (this.#shown !== this.#latest && this.#outbox.isEmpty) {
+    if (this.#shown !== this.#latest && !this.#ownEdits) {
       this.#show(this.#latest);
     }
     if (people) {
@@ -191,29 +199,47 @@ export class SharedDocument extends EventTarget {
     this.text.observe((event) => event.transaction.local || this.#tell("edit", event.delta));
     shown.doc.on("update", (update, origin) => {
       if (origin !== this) {
-        this.#outbox.add(shown.generation, update);
+        this.#addUpdate(shown.generation, update);
         this.#send();
       }
     });
     this.#tell("generation");
   }
 
+  #addUpdate(generation, update) {
+    const updates = this.#ownEdits?.updates ?? [];
+    const last = updates.at(-1);
+    const canJoin = last && last !== this.#lastSent && 0.75 * last.length + update.length <= JOINED_BYTES;
+    updates.push(toBase64(canJoin ? Y.mergeUpdates([fromBase64(updates.pop()), update]) : update));
+    this.#outbox.put(this.#tab, { generation, updates });
+  }
+
+  /** Remove the update that the server has answered, and with a higher `count` those after it. */
+  #dropUpdates(count) {
+    const edits = this.#outbox.entries.get(this.#sending);
+    edits.updates.splice(0, count);
+    if (edits.updates.length) {
+      this.#outbox.put(this.#sending, edits);
+    } else if (this.#outbox.remove(this.#sending)) {
+      this.#texts.remove(this.#sending);
+    }
+    this.#sending = null;
+  }
+
   #send() {
-    if (this.#isReady && !this.#sending) {
-      this.#sending = this.#outboxes.find((each) => !each.isEmpty);
-      if (this.#sending) {
-        this.#connection.send(this.#sending.next());
-      }
+    if (this.#isReady && !this.#sending && this.hasUnconfirmed) {
+      const [[tab, { generation, updates }]] = this.#outbox.entries;
+      [this.#sending, this.#lastSent] = [tab, updates[0]];
+      this.#connection.send({ type: "update", generation, update: updates[0] });
     }
     this.#tell("state");
   }
 
   /** Later updates depend on the refused one, so the user gets the whole text back. */
-  #giveUp(outbox, reason) {
-    const isOwn = outbox === this.#outbox;
-    this.#tell("refused", { reason, text: isOwn ? this.text.toString() : outbox.text });
-    outbox.remove(Infinity);
-    this.#sending = null;
+  #giveUp(reason) {
+    const isOwn = this.#sending === this.#tab;
+    this.#tell("refused", { reason, text: isOwn ? this.text.toString() : this.#texts.read(this.#sending) });
+    this.#dropUpdates(Infinity);
     if (isOwn) {
       this.#shown.isRefused = true;
       this.#latest = null;
