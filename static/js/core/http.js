@@ -28,6 +28,8 @@ export const csrf = meta("csrf");
 export const userName = meta("user");
 /** Identifies the session, without giving access to it. */
 export const sessionName = meta("session");
+/** The name that the organisation has given its cloud. */
+export const cloudName = meta("application-name");
 export const eventsWorkerUrl = meta("events-worker");
 
 /** Response with an error status. `status` is 0 if there was no response. */

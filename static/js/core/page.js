@@ -5,6 +5,7 @@
 import "../app/app.js";
 import { tr } from "./i18n.js";
 import { reportActivity } from "./activity.js";
+import "./date-fields.js";
 import "./dialogs.js";
 import "./drawer.js";
 import { onConnection } from "./events.js";
@@ -18,8 +19,11 @@ import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
 adoptNotice(document.querySelector(".done:not([hidden], [hidden] *, .unscripted)"));
-if (userName) {
+// Already on the login page, so that the first page after it has the right times.
+if (userName || document.body.classList.contains("logged-out")) {
   reportTimeZone();
+}
+if (userName) {
   reportActivity();
   followPlaces();
 }

@@ -1,0 +1,73 @@
+// The scripts that all parts share.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { signUp } from "../browser.js";
+
+async function pageWith(t, html = "") {
+  const tab = await (await signUp(t)).open("/notifications");
+  tab.document.querySelector("main").insertAdjacentHTML("beforeend", `<div>${html}</div>`);
+  return tab;
+}
+
+test("a right click opens the menu of its row, and keys choose from it", async (t) => {
+  const tab = await pageWith(t, `<p data-menu><b id="row">Row</b><button id="more" popovertarget="m">More</button></p>
+    <div class="menu" id="m" popover><button id="a">A</button><button hidden>B</button><button id="c">C</button></div>`);
+  const menu = tab.document.getElementById("m");
+  assert.ok(tab.fire(await tab.find("#row"), "contextmenu", { button: 2, shiftKey: true }, "MouseEvent"));
+  assert.ok(!tab.fire(await tab.find("#row"), "contextmenu", { button: 2 }, "MouseEvent"));
+  assert.equal((await tab.import("js/core/menu.js")).openerOf(menu).id, "more");
+  await tab.hasFocus("#a");
+  for (const [key, item] of [["ArrowDown", "#c"], ["ArrowDown", "#a"], ["ArrowUp", "#c"]]) {
+    await tab.press(key);
+    await tab.hasFocus(item);
+  }
+  await tab.click("C");
+  assert.ok(!menu.matches(":popover-open"));
+});
+
+test("a dialog begins in its first field, and a date is shown in words", async (t) => {
+  const tab = await pageWith(t, '<dialog><button>Close</button><input readonly><input type="date" id="day"></dialog>');
+  tab.document.querySelector("main dialog").showModal();
+  await tab.hasFocus("#day");
+  const field = await tab.find("#day");
+  assert.equal(field.dataset.shown, "Choose…");
+  field.value = "2027-03-04";
+  assert.deepEqual([field.dataset.shown, field.value], ["Mar 4, 2027", "2027-03-04"]);
+});
+
+test("drafts keep values and texts, but nothing after a logout", async (t) => {
+  const tab = await pageWith(t);
+  const { Drafts } = await tab.import("js/core/drafts.js");
+  const [values, texts] = [new Drafts("d:"), new Drafts("d:", { isText: true })];
+  assert.ok(values.save("a", { text: "x" }) && texts.save("b", "12") && texts.save("c", "title=x"));
+  assert.deepEqual([values.read("a").text, texts.read("b"), values.read("c"), values.read("d")], ["x", "12", "title=x", null]);
+  tab.window.localStorage.removeItem("user");
+  assert.equal(values.save("d", 1), false);
+  assert.deepEqual([...values.names()], ["a", "b", "c"]);
+});
+
+test("an outbox does not delete what another tab has added meanwhile", async (t) => {
+  const { Outbox } = await (await pageWith(t)).import("js/core/outbox.js");
+  const [writer, other] = [new Outbox("o:"), new Outbox("o:")];
+  for (const name of ["same", "grown"]) {
+    writer.put(name, [1]);
+    other.takeOver(name);
+  }
+  writer.put("grown", [1, 2]);
+  other.put("grown", []);
+  assert.deepEqual([other.remove("same"), other.remove("grown"), other.entries.size], [true, false, 0]);
+  assert.deepEqual([other.stored.read("same"), String(other.stored.read("grown"))], [null, "1,2"]);
+});
+
+test("an upload is repeated a limited number of times, and not after a refusal", async (t) => {
+  const tab = await pageWith(t);
+  const { persisting, upload } = await tab.import("js/core/upload.js");
+  for (const [status, expected] of [[503, 3], [507, 1]]) {
+    let count = 0;
+    const end = tab.route(/\/target$/, () => Response.json({ error: `Attempt ${++count}` }, { status }));
+    const sending = persisting(() => upload("/target", new tab.window.Blob(["x"])), { pausesS: [0, 0] });
+    await assert.rejects(sending, { status, message: `Attempt ${expected}` });
+    end();
+  }
+});
