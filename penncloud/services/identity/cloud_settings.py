@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 from typing import Final, Literal, TypedDict, Unpack, get_args
 
@@ -14,6 +15,13 @@ from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
+from penncloud.services.identity.appearance import (
+    STANDARD,
+    Appearance,
+    Logo,
+    parse_colour,
+    parse_name,
+)
 from penncloud.services.identity.meeting_address import parse_meeting_service
 from penncloud.services.identity.profiles import check_language
 from penncloud.store.table import SubOperation, Table, Unavailable
@@ -56,6 +64,12 @@ _MEETING_SERVICE: Final = SETTINGS_ROW.column(
     "meeting-service", TEXT, "the address of the service for calls"
 )
 _LANGUAGE: Final = SETTINGS_ROW.column("language", TEXT, "the language of mail to outsiders")
+_APPEARANCE: Final = SETTINGS_ROW.column(
+    "appearance", json_of(Appearance), "the organisation's name and colour"
+)
+_LOGO: Final = SETTINGS_ROW.column(
+    "logo", json_of(Logo), "the organisation's logo in several sizes"
+)
 
 
 class SettingChanges(TypedDict, total=False):
@@ -81,6 +95,8 @@ class CloudSettings:
         self._migrations = migrations
         self._audit = audit
         self.configured_sign_up, self.configured_quota_bytes = configured
+        self.appearance = STANDARD  # according to the last `refresh`
+        self._logo: tuple[str, Logo] = "", {}  # with its id
         self._kept: Settings | None = None
         self._read_at = -math.inf
         self._is_available = True
@@ -149,10 +165,36 @@ class CloudSettings:
             await self._audit.record(actor, "change settings", _describe(old, new))
         return new
 
+    async def logo(self) -> Logo:
+        """Return the logo of `appearance`, which is empty if there is none."""
+        logo_id = self.appearance.logo_id
+        if logo_id != self._logo[0]:
+            self._logo = logo_id, (await self._row.read(_LOGO)).value_or({})
+        return self._logo[1]
+
+    @retry_on_conflict
+    async def change_appearance(
+        self, actor: str, name: str, colour: str, logo: Logo | None = None
+    ) -> None:
+        """Without a `logo`, the present one stays. An empty one removes it. Raises BadAppearance."""
+        slot = await self._row.read(_APPEARANCE)
+        logo_id, operations = slot.value_or(STANDARD).logo_id, [slot.if_unchanged()]
+        if logo is not None:
+            logo_id = hashlib.sha256(logo["logo.png"]).hexdigest()[:16] if logo else ""
+            operations.append(_LOGO.put(logo))
+        new = Appearance(parse_name(name), parse_colour(colour), logo_id)
+        await self._row.mutate([*operations, _APPEARANCE.put(new)])
+        self.appearance = new
+        details = f"name: {new.name}, colour: {new.colour}, logo: {logo_id or 'none'}"
+        await self._audit.record(actor, "change settings", details)
+
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, list[SubOperation]]:
         """Return the settings, and the conditions that they are unchanged."""
         row = self._row.with_deadline(deadline_s)
-        slot, service, language = await row.read_many((_SETTINGS, _MEETING_SERVICE, _LANGUAGE))
+        slot, service, language, appearance = await row.read_many(
+            (_SETTINGS, _MEETING_SERVICE, _LANGUAGE, _APPEARANCE)
+        )
+        self.appearance = appearance.value_or(STANDARD)
         accounts = slot.value_or(_AccountSettings())
         self._kept = Settings(
             accounts.sign_up,

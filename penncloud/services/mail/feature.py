@@ -124,7 +124,7 @@ class MailFeature(Feature):
         self.sending = Sending(environment, self.addresses, self.outbox, self.sender_names)
         self.admin = MailAdministration(self.aliases, self.queue, common.audit, common.migrations)
         self.rules = Rules(common, self.addresses)
-        self.notices = Notices(environment, self.outbox, self.addresses)
+        self.notices = Notices(environment, self.outbox, self.addresses, common.settings)
         self.calendar_mail = CalendarMail(environment, self.addresses, self.outbox)
         self.drafts = Drafts(common.quotas, cluster.max_message_bytes)
         self.scheduling = Scheduling(

@@ -1,6 +1,7 @@
 """Pictures of images, and of the first page of PDF files, as WebP.
 
 A portrait is a square in two sizes: an array in MessagePack of a small PNG file and a large JPEG file.
+A logo is a map in MessagePack of names and PNG files.
 
 This code runs only in `render_child`, because files can exploit errors in the libraries that decode them.
 """
@@ -17,6 +18,7 @@ from PIL import (
     AvifImagePlugin,
     Image,
     ImageOps,
+    ImageStat,
     MpoImagePlugin,
     TiffImagePlugin,
     WebPImagePlugin,
@@ -33,6 +35,15 @@ _BOXES: Final = {"inline": (800, 600), "uncropped": (480, 480)}
 _PICTURE: Final = (2048, 2048)
 _SMALL_PORTRAIT: Final = (128, 128)
 _LARGE_PORTRAIT: Final = (512, 512)
+_LOGO: Final = (480, 96)
+_WHITE_LOGO: Final = 230  # its mean brightness, of 255
+# The side of each icon, and of the logo in it. Phones cut a circle out of the maskable one.
+_ICONS: Final = {
+    "192.png": (192, 176),
+    "512.png": (512, 470),
+    "maskable.png": (512, 288),
+    "apple.png": (180, 144),
+}
 _MAX_PORTRAIT_PROFILE_BYTES: Final = 10_000
 _MIN_THUMBNAIL_SIDE: Final = 640
 _STRIP_PIXELS: Final = 1_000_000
@@ -65,7 +76,7 @@ def load_renderer(
     That function calls `allow_more_time` for a large photo. It raises TooLarge, HasPassword and whatever the
     libraries raise.
     """
-    if b"%PDF-" in head and kind != "portrait":
+    if b"%PDF-" in head and kind not in ("portrait", "logo"):
         import pypdfium2
 
         return lambda content: _render_page(_open_pdf(pypdfium2, content), kind)
@@ -101,6 +112,8 @@ def _render_image(content: bytes, kind: str, allow_more_time: Callable[[], None]
     image = ImageOps.exif_transpose(image)
     if kind == "portrait":
         return _encode_portrait(image, profile)
+    if kind == "logo":
+        return _encode_logo(image.convert("RGBA"))
     if kind == "thumbnail":
         image = _crop(image, centre_y=0.5)
     else:
@@ -171,6 +184,28 @@ def _encode_portrait(image: Image.Image, profile: bytes) -> bytes:
     plain.resize(_SMALL_PORTRAIT, Image.Resampling.LANCZOS).save(small, "PNG", icc_profile=kept)
     plain.save(large, "JPEG", quality=85, icc_profile=kept)
     return msgspec.msgpack.encode((small.getvalue(), large.getvalue()))
+
+
+def _encode_logo(image: Image.Image) -> bytes:
+    image = image.crop(image.getbbox())  # without transparent margins
+    # A logo gets a background, so that it shows on light and dark pages. A white one needs a dark one.
+    brightness = ImageStat.Stat(image.convert("L"), image.getchannel("A")).mean[0]
+    is_white = brightness > _WHITE_LOGO and image.getchannel("A").getextrema()[0] == 0
+
+    def encode(box: tuple[int, int], side: int = 0) -> bytes:
+        logo = ImageOps.contain(image, box, Image.Resampling.LANCZOS)
+        plain = Image.new(
+            "RGB", (side, side) if side else logo.size, (43, 52, 68) if is_white else "white"
+        )
+        plain.paste(
+            logo, ((plain.width - logo.width) // 2, (plain.height - logo.height) // 2), logo
+        )
+        output = BytesIO()
+        plain.quantize().save(output, "PNG")
+        return output.getvalue()
+
+    icons = {name: encode((inner, inner), side) for name, (side, inner) in _ICONS.items()}
+    return msgspec.msgpack.encode({"logo.png": encode(_LOGO), **icons})
 
 
 def _encode(image: Image.Image, profile: bytes = b"") -> bytes:

@@ -1,19 +1,21 @@
-"""Turns the picture that somebody uploads into the photo of a profile."""
+"""Turns the picture that somebody uploads into the photo of a profile, or into a logo."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
-from typing import Final
+from typing import Final, Literal, TypeVar
 
 import msgspec
 
 from penncloud.platform.i18n import tr
+from penncloud.services.identity.appearance import Logo
 from penncloud.services.identity.profiles import BadProfile, Photo
 from penncloud.services.previews.renderer import CannotRender, Renderer
 
 MAX_PICTURE_BYTES: Final = 20_000_000
 _MAX_PHOTO_BYTES: Final = 500_000
 _PIECE_BYTES: Final = 256 * 1024
+_Result = TypeVar("_Result")
 
 
 async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
@@ -21,6 +23,21 @@ async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
 
     Raises BadProfile, RenderingFailed, QueueFull.
     """
+    return Photo(*await _render(renderer, client, picture, "portrait", tuple[bytes, bytes]))
+
+
+async def make_logo(renderer: Renderer, client: str, picture: bytes) -> Logo:
+    """Return a whole picture in the sizes of a logo. Raises the errors of `make_photo`."""
+    return await _render(renderer, client, picture, "logo", Logo)
+
+
+async def _render(
+    renderer: Renderer,
+    client: str,
+    picture: bytes,
+    kind: Literal["portrait", "logo"],
+    shape: type[_Result],
+) -> _Result:
     if len(picture) > MAX_PICTURE_BYTES:
         raise BadProfile(
             tr("choose a picture of up to {limit} MB", limit=MAX_PICTURE_BYTES // 10**6)
@@ -31,11 +48,11 @@ async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
             yield picture[start : start + _PIECE_BYTES]
 
     try:
-        result = await renderer.render(client, "portrait", "", pieces())
+        result = await renderer.render(client, kind, "", pieces())
         # The picture may have taken over the process that has decoded it.
         if len(result) > _MAX_PHOTO_BYTES:
             raise CannotRender
-        return Photo(*msgspec.msgpack.decode(result, type=tuple[bytes, bytes]))
+        return msgspec.msgpack.decode(result, type=shape)
     except (CannotRender, msgspec.DecodeError) as error:
         raise BadProfile(
             tr(

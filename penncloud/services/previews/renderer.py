@@ -51,7 +51,16 @@ _PROBLEMS: Final = {
 }
 
 Kind = Literal[
-    "thumbnail", "picture", "inline", "uncropped", "portrait", "text", "words", "sizes", "office"
+    "thumbnail",
+    "picture",
+    "inline",
+    "uncropped",
+    "portrait",
+    "logo",
+    "text",
+    "words",
+    "sizes",
+    "office",
 ]
 
 

@@ -13,9 +13,11 @@ from penncloud.services.cluster.admin import NotApplicable
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
+from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.admin._activity import AuditPages, JobPages
 from penncloud.web.admin._addresses import AddressPages, RoomPages
+from penncloud.web.admin._appearance import AppearancePages
 from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import AddMachinePages, ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
@@ -85,6 +87,11 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     audit, settings = AuditPages(context), SettingsPages(context)
     get("/admin/audit")(audit.show)
     get("/admin/audit.csv")(audit.download)
+    appearance = AppearancePages(context)
+    get("/admin/appearance")(appearance.show)
+    post("/admin/appearance", csrf_in_body=True, max_body_bytes=2 * MAX_PICTURE_BYTES)(
+        appearance.save
+    )
     get("/admin/settings")(settings.show)
     post("/admin/settings")(settings.save)
     post("/admin/settings/language")(settings.save_language)

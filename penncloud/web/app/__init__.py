@@ -10,6 +10,7 @@ from penncloud.platform.i18n import Locale, speaking, tr, translate
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.services.chat.model import Channel
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.identity.appearance import BadAppearance, parse_colour, shades_of
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
@@ -38,6 +39,7 @@ def mount(app: Application, context: WebContext, statics: Statics) -> None:
     # These addresses stay after an upgrade. Browsers would ask the user about each new one.
     app.route("/icons/<name>", access="open")(pages.icon)
     app.route("/apple-touch-icon.png", access="open", defaults={"name": "apple.png"})(pages.icon)
+    app.route("/colours/<digits>.css", access="open", errors={BadAppearance: 404})(pages.colours)
     app.route("/clear-cache", access="open")(pages.clear_cache)
     app.route("/share")(pages.share)
     app.route(
@@ -61,7 +63,8 @@ class AppPages(Pages):
         self._statics = statics
         self._worker_scripts: dict[str, bytes] = {}  # by language
 
-    def manifest(self, request: WebRequest) -> bytes:
+    async def manifest(self, request: WebRequest) -> bytes:
+        await self._cloud.settings.refresh()
         request.setHeader("content-type", "application/manifest+json")
         request.setHeader("cache-control", "public, max-age=3600")
         request.setHeader("vary", "accept-language")
@@ -70,12 +73,14 @@ class AppPages(Pages):
 
     def _manifest(self, locale: Locale) -> bytes:
         description = tr("Mail, files and chat at {domain}", domain=self._context.cluster.domain)
+        appearance = self._cloud.settings.appearance
+        query = f"?id={appearance.logo_id}" if appearance.logo_id else ""
         icons = (("192", 192, "any"), ("512", 512, "any"), ("maskable", 512, "maskable"))
         return msgspec.json.encode(
             {
                 "id": "/",
-                "name": "PennCloud",
-                "short_name": "PennCloud",
+                "name": appearance.name,
+                "short_name": appearance.name,
                 "description": translate(description),
                 "lang": locale.language,
                 "dir": locale.direction,
@@ -83,10 +88,10 @@ class AppPages(Pages):
                 "scope": "/",
                 "display": "standalone",
                 "background_color": "#f7f8fa",
-                "theme_color": "#ffffff",
+                "theme_color": "#f7f8fa",
                 "icons": [
                     {
-                        "src": f"/icons/{name}.png",
+                        "src": f"/icons/{name}.png{query}",
                         "sizes": f"{size}x{size}",
                         "type": "image/png",
                         "purpose": purpose,
@@ -111,12 +116,27 @@ class AppPages(Pages):
             }
         )
 
-    def icon(self, request: WebRequest, name: str) -> bytes:
-        if name not in _ICONS:
+    def colours(self, request: WebRequest, digits: str) -> bytes:
+        """Respond with the style for an organisation's colour."""
+        shades = shades_of(parse_colour(digits)).items()
+        rules = "".join(
+            f"--{name}: light-dark({light}, {dark}); " for name, (light, dark) in shades
+        )
+        request.setHeader("content-type", "text/css; charset=utf-8")
+        request.setHeader("cache-control", "public, max-age=2592000")
+        return f":root {{ {rules}}}\n".encode()
+
+    async def icon(self, request: WebRequest, name: str) -> bytes:
+        settings = self._cloud.settings
+        await settings.refresh()
+        if request.query.text("id", "") not in ("", settings.appearance.logo_id):
+            await settings.stored()  # The page came from a server that knows a newer logo.
+        own = (await settings.logo()).get(name)
+        if not own and name not in _ICONS:
             raise WebError(404, "File not found.")  # not translated
         request.setHeader("content-type", "image/png")
         request.setHeader("cache-control", "public, max-age=86400")
-        return self._statics.content(f"img/app/{name}")
+        return own or self._statics.content(f"img/app/{name}")
 
     def service_worker(self, request: WebRequest) -> bytes:
         request.setHeader("content-type", "text/javascript; charset=utf-8")

@@ -133,7 +133,9 @@ class WebContext:
         return self._templates[language]
 
     async def address_reader(self, request: WebRequest) -> None:
-        """Use the user's locale for the rest of a request."""
+        """Use the user's locale for the rest of a request, and the present appearance for a page."""
+        if request.wants_page and request.method == b"GET":
+            await self.cloud.settings.refresh()
         locale = locale_of(request)
         if locale.language not in self._templates:
             await self.environment.run_in_thread(catalogue_of, locale.language)
@@ -169,7 +171,7 @@ class WebContext:
         `problem` tells why the user's input was refused. With one, the response has `problem_status`.
 
         Besides `values`, templates can use `problem`, `session` (or none), `csrf`, `path`,
-        `navigation`, `lb_url`, `is_redirected` and `domain`.
+        `navigation`, `appearance`, `lb_url`, `is_redirected` and `domain`.
         """
         if problem:
             request.setResponseCode(problem_status)
@@ -196,6 +198,7 @@ class WebContext:
             "csrf": request.csrf,
             "path": request.path.decode("utf-8", "replace"),
             "navigation": self.navigation,
+            "appearance": self.cloud.settings.appearance,
             "lb_url": self.config.lb_url,
             # If False, the load balancer has the same address as the page.
             "is_redirected": not request.is_proxied,

@@ -20,8 +20,6 @@ from penncloud.web.nextcloud._push import push_capability
 # Clients refuse to connect to versions that are too old for them, and expect the protocol of this one.
 _VERSION: Final = (33, 0, 0)
 _VERSION_TEXT: Final = ".".join(map(str, _VERSION))
-# `--accent-fill` of css/penncloud.css.
-_COLOUR: Final = "#1d4ed8"
 _UNLIMITED: Final = -3
 # Fields of the user's profile that PennCloud does not have.
 _PROFILE: Final = ("phone", "address", "website", "twitter", "organisation", "role")
@@ -144,20 +142,22 @@ class ServerInfo(Pages):
     def _theming(self, request: WebRequest) -> dict[str, Any]:
         """Return name, colour and logo, which clients show instead of their own."""
         url = request.base_url
-        logo = f"{url}{self._context.static_url('img/logo.svg')}"
+        appearance = self._context.cloud.settings.appearance
+        colour, own_logo = appearance.fill, f"/icons/192.png?id={appearance.logo_id}"
+        logo = url + (own_logo if appearance.logo_id else self._context.static_url("img/logo.svg"))
         return {
-            "name": "PennCloud",
+            "name": appearance.name,
             "url": url,
             "slogan": "",
-            "color": _COLOUR,
+            "color": colour,
             "color-text": "#ffffff",
-            "color-element": _COLOUR,
-            "color-element-bright": _COLOUR,
-            "color-element-dark": _COLOUR,
+            "color-element": colour,
+            "color-element-bright": colour,
+            "color-element-dark": colour,
             "logo": logo,
             "logoheader": logo,
             "favicon": logo,
-            "background": _COLOUR,
+            "background": colour,
             "background-plain": True,
             "background-default": False,
         }

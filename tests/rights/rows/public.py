@@ -37,6 +37,7 @@ FILES = [
     public(
         "GET /(service-worker.js|clear-cache|healthz|.well-known/mta-sts.txt|api/v1/openapi.json)"
     ),
+    public("GET /colours/990000.css"),
     public("GET /static/0/languages/de.js"),
     public("POST /share"),
     public("GET (|/.well-known/autoconfig)/mail/config-v1.1.xml"),

@@ -138,6 +138,7 @@ class AdmissionTests(FrontendTests):
                 "/static/<version>/languages/<language>.js",
                 "/manifest.webmanifest",
                 "/icons/<name>",
+                "/colours/<digits>.css",
                 "/apple-touch-icon.png",
                 "/service-worker.js",
                 "/clear-cache",

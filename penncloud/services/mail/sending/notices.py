@@ -2,6 +2,12 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from html import escape
+from typing import Final, TypeVar
+
 from attrs import define
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
@@ -10,10 +16,34 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import speaking, translate
 from penncloud.services.cooperation import NoticeSender
 from penncloud.services.formats.addresses import NamedAddress, parse_address
+from penncloud.services.identity.appearance import Appearance
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.message.automatic import GENERATED_FIELDS
-from penncloud.services.mail.message.compose import OutgoingMessage, compose
+from penncloud.services.mail.message.compose import Attachment, OutgoingMessage, compose
 from penncloud.services.mail.sending.outbox import Outbox
+from penncloud.store.table import Unavailable
+
+_LOGO_ID: Final = "logo@notice"
+# The cloud's own links have a line of their own.
+_LINK: Final = re.compile(r"^ *(https?://\S+)$", re.MULTILINE)
+_T = TypeVar("_T")
+
+
+def _letter(text: str, appearance: Appearance, *, has_logo: bool) -> str:
+    """Return a text as HTML, below the organisation's logo and name."""
+    logo = f'<img src="cid:{_LOGO_ID}" alt="" height="32" style="vertical-align: middle"> '
+    head = f"font-size: 18px; padding-bottom: 12px; border-bottom: 3px solid {appearance.colour}"
+    body = _LINK.sub(rf'<a href="\1" style="color: {appearance.fill}">\1</a>', escape(text))
+    return (
+        '<div style="max-width: 600px; font-family: sans-serif; line-height: 1.5">'
+        f'<p style="{head}">{logo if has_logo else ""}<b>{escape(appearance.name)}</b></p>'
+        f'<p dir="auto">{"<br>".join(body.splitlines())}</p></div>'
+    )
+
+
+async def _only(item: _T) -> AsyncIterator[_T]:
+    yield item
 
 
 @define
@@ -23,6 +53,7 @@ class Notices(NoticeSender):
     _environment: Environment
     _outbox: Outbox
     _addresses: LocalAddresses
+    _settings: CloudSettings
     _log = Logger()
 
     async def send(self, address: str, subject: str, text: str, token: str = "") -> None:
@@ -30,16 +61,26 @@ class Notices(NoticeSender):
         recipient = parse_address(address)
         with speaking(await self._addresses.locale_of(recipient)):
             subject, text = translate(subject), translate(text)
+        await self._settings.refresh()
+        appearance, logo = self._settings.appearance, None
+        with suppress(Unavailable):  # The notice may be about that very failure.
+            logo = (await self._settings.logo()).get("logo.png")
+        is_designed = logo or appearance.has_own_colour
         message = OutgoingMessage(
-            sender=NamedAddress("PennCloud", f"postmaster@{self._addresses.domain}"),
+            sender=NamedAddress(appearance.name, f"postmaster@{self._addresses.domain}"),
             to=(NamedAddress("", address),),
             subject=subject,
             text=text,
             date=self._environment.now(),
             message_id=f"<{self._environment.entropy(16).hex()}@{self._addresses.domain}>",
             extra=GENERATED_FIELDS,
+            html=_letter(text, appearance, has_logo=bool(logo)) if is_designed else "",
+            images=_only(Attachment("logo.png", "image/png", _only(logo), _LOGO_ID))
+            if logo
+            else None,
         )
-        await self._outbox.send_notice(recipient, compose(message, "notice"), token)
+        boundary = self._environment.entropy(16).hex() if is_designed else "notice"
+        await self._outbox.send_notice(recipient, compose(message, boundary), token)
 
     def send_to_user(self, name: str, subject: str, text: str) -> None:
         """Send a notice to a user of the cloud in the background. Errors are logged."""

@@ -169,9 +169,7 @@ class NotificationTests(CommentCase):
         text = "(@Bob), @nobody and @eve."
         self.assertEqual(self.write("ann", text), {"without_access": ["eve"]})
         for _ in range(3):
-            self.assertEqual(
-                self.news("bob"), [("ann mentioned you in a comment", f"a: {text}")]
-            )
+            self.assertEqual(self.news("bob"), [("ann mentioned you in a comment", f"a: {text}")])
         self.do(self.shares.unshare(self.folder.id, "bob"))
         self.assertEqual(self.news("bob") + self.news("eve"), [])
 

@@ -1,0 +1,101 @@
+"""The name, logo and colour with which an organisation's cloud presents itself."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+
+MAX_NAME_CHARACTERS: Final = 40
+# The darkest light background and the lightest dark one on which the pages show coloured text.
+_LIGHT: Final = "#e3e3e3"
+_DARK: Final = "#363c45"
+_WHITE: Final = "#ffffff"
+_BLACK: Final = "#000000"
+_TEXT_CONTRAST: Final = 4.5  # WCAG 2.2, 1.4.3
+
+# PNG files by name: `logo.png` has the logo's own shape, and the others are the square icons of the app.
+Logo = dict[str, bytes]
+
+
+class BadAppearance(PennCloudError):
+    """A name, colour or logo cannot be used."""
+
+
+class Appearance(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`logo_id` changes with the logo, and is empty without one."""
+
+    name: str = "PennCloud"
+    colour: str = "#1d4ed8"  # `--accent-fill` of css/penncloud.css
+    logo_id: str = ""
+
+    @property
+    def has_own_colour(self) -> bool:
+        return self.colour != STANDARD.colour
+
+    @property
+    def fill(self) -> str:
+        """The colour, dark enough for white text."""
+        return _readable(self.colour, _WHITE)
+
+
+STANDARD: Final = Appearance()
+
+
+def parse_name(typed: str) -> str:
+    """Return a name in one line. An empty one is the standard. Raises BadAppearance."""
+    name = "".join(x for x in " ".join(typed.split()) if unicodedata.category(x) != "Cc")
+    if len(name) > MAX_NAME_CHARACTERS:
+        raise BadAppearance(
+            tr("the name can have up to {limit} characters", limit=MAX_NAME_CHARACTERS)
+        )
+    return name or STANDARD.name
+
+
+def parse_colour(typed: str) -> str:
+    """Return a colour as `#rrggbb`. An empty one is the standard. Raises BadAppearance."""
+    digits = (typed.strip() or STANDARD.colour).removeprefix("#").lower()
+    if not re.fullmatch("([0-9a-f]{3}){1,2}", digits):
+        raise BadAppearance(tr("write the colour like {example}", example="#990000"))
+    return "#" + (digits if len(digits) == 6 else "".join(2 * each for each in digits))
+
+
+def shades_of(colour: str) -> dict[str, tuple[str, str]]:
+    """Return the variables of the pages' style, for light and dark. All text stays readable."""
+    fill, bright = _readable(colour, _WHITE), _readable(colour, _DARK)
+    dark_fill = _readable(bright, _WHITE)
+    return {
+        "accent": (_readable(colour, _LIGHT), bright),
+        "accent-fill": (fill, dark_fill),
+        "accent-fill-hover": (_mix(fill, _BLACK, 0.15), _mix(dark_fill, _BLACK, 0.15)),
+        "selected": (_mix(_WHITE, fill, 0.1), _mix("#191f29", dark_fill, 0.25)),
+    }
+
+
+def contrast(first: str, second: str) -> float:
+    """Return the contrast ratio of WCAG, from 1 to 21."""
+    darker, lighter = sorted(map(_luminance, (first, second)))
+    return (lighter + 0.05) / (darker + 0.05)
+
+
+def _luminance(colour: str) -> float:
+    parts = (each / 255 for each in bytes.fromhex(colour[1:]))
+    red, green, blue = (x / 12.92 if x <= 0.04045 else ((x + 0.055) / 1.055) ** 2.4 for x in parts)
+    return float(0.2126 * red + 0.7152 * green + 0.0722 * blue)
+
+
+def _mix(colour: str, other: str, share: float) -> str:
+    pairs = zip(bytes.fromhex(colour[1:]), bytes.fromhex(other[1:]), strict=True)
+    return "#" + bytes(round(a + share * (b - a)) for a, b in pairs).hex()
+
+
+def _readable(colour: str, background: str) -> str:
+    """Return the nearest lighter or darker shade that has enough contrast."""
+    limit = max(_BLACK, _WHITE, key=lambda each: contrast(each, background))
+    shades = (_mix(colour, limit, step / 25) for step in range(26))
+    return next(each for each in shades if contrast(each, background) >= _TEXT_CONTRAST)
