@@ -49,6 +49,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Tab]]:
         ],
         tr("Cloud"): [
             _Tab("settings", tr("Settings"), "settings"),
+            _Tab("appearance", tr("Appearance"), "picture"),
             _Tab("backups", tr("Backups"), "archive"),
             _Tab("dns", "DNS", "globe"),
         ],

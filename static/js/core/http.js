@@ -6,8 +6,6 @@
 import { tr } from "./i18n.js";
 
 const STALLED_MS = 4_000;
-export const UPLOAD_STALLED_MS = 20_000;
-const BUFFERED_BYTES = 100_000;
 // A request that cannot be repeated gets more time.
 const UNCONFIRMED_MS = 30_000;
 // The browser may use further dead connections for so long after a silence.
@@ -57,19 +55,6 @@ export function watchStall(onStall, patienceMs = STALLED_MS) {
     }
   }, PAUSE_MS / 2);
   return { progress: () => { progressAt = Date.now(); }, end: () => clearInterval(timer) };
-}
-
-/** Send an XMLHttpRequest. If it stalls, it ends as after an error of the network. */
-export function sendWatched(xhr, body) {
-  const parts = body instanceof FormData ? [...body.values()] : [body];
-  // On a slow line, the system's buffer still has data after the last sign of progress.
-  const stall = watchStall(() => {
-    xhr.dispatchEvent(new ProgressEvent("error"));
-    xhr.abort();
-  }, parts.some((part) => part.size > BUFFERED_BYTES) ? UPLOAD_STALLED_MS : STALLED_MS);
-  xhr.upload.addEventListener("progress", stall.progress);
-  xhr.addEventListener("loadend", stall.end);
-  xhr.send(body);
 }
 
 /** Return the result of `attempt()`. If no server confirms it, repeat it once, and further while the connection is lost. */
