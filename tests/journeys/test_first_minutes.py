@@ -13,9 +13,9 @@ from tests.web.test_first_steps import MBOX
 
 # Shows the longest count everywhere, and returns those that cover a symbol or leave the window.
 _MISPLACED_COUNTS = """() => {
-  const counts = [...document.querySelectorAll(".bar [data-count]")];
+  const counts = [...document.querySelectorAll(":is(.bar, .apps) [data-count]")];
   counts.forEach((each) => Object.assign(each, {hidden: false, textContent: "99+"}));
-  const symbols = [...document.querySelectorAll(".bar :is(.icon, .avatar)")];
+  const symbols = [...document.querySelectorAll(":is(.bar, .apps) :is(.icon, .avatar)")];
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
   return counts.filter((each) => {
     const box = each.getBoundingClientRect();
@@ -66,14 +66,19 @@ class FirstMinutesJourney(Journey):
         expect(page.locator("#password")).to_be_visible()
         page.go_back()
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        sections.get_by_role("link", name="People").click()
+        menu = page.get_by_role("button", name="Menu", exact=True)
+        menu.click()
         sections.get_by_role("link", name="Groups").click()
         page.get_by_text("New group").click()
         self.check_page(admin)
         admin.slow_down()
+        menu.click()
         parts.get_by_role("link", name="Contacts").click()
         page.wait_for_url("**/contacts")
+        menu.click()
         parts.get_by_role("link", name="Admin").click()
+        page.wait_for_url("**/admin/groups")
+        menu.click()
         expect(sections.get_by_role("link", name="Groups")).to_have_attribute(
             "aria-current", "page"
         )

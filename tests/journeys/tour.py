@@ -101,7 +101,7 @@ AREAS: Final = {
             "/admin", "servers servers/storage-1/stop add-machine history?range=3h users users/ada"
         ),
         *_pages("/admin", "add-user import deletions groups groups/lab addresses rooms links"),
-        *_pages("/admin", "mail-queue jobs dns backups settings tablets cells audit"),
+        *_pages("/admin", "mail-queue jobs dns backups settings appearance tablets cells audit"),
     ],
 }
 
@@ -115,7 +115,7 @@ _LABELS: Final = """() => {
   window.layers = [...document.querySelectorAll(selector)];
   return layers.map((layer) => layer.textContent.trim()
     && (layer.matches("details") || !layer.checkVisibility())
-    && (layer.id || layer.getAttribute("aria-labelledby") || layer.className));
+    && (layer.querySelector(".sidebar")?.ariaLabel || layer.id || layer.getAttribute("aria-labelledby") || layer.className));
 }"""
 _TOGGLE: Final = """([index, isOpen]) => {
   const layer = layers[index];
