@@ -20,6 +20,7 @@ class CalendarJourney(Journey):
         page.get_by_label("Place").fill("Second floor of the old library, behind the reading room")
         page.get_by_label("Attendees").fill("cyril.comes,")
         expect(page.locator(".free-times .state")).to_have_text(["Free", "Free"])
+        expect(page.locator(".free-times text").nth(2)).to_have_text("3 PM")
         page.reload()
         page.get_by_role("link", name="New event").click()
         expect(page.get_by_label("Title")).to_have_value("Journal club")

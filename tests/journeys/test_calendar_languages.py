@@ -1,4 +1,4 @@
-"""The calendar in another region, from right to left, and with an input method."""
+"""The calendar in another region, from right to left, and with another keyboard."""
 
 from __future__ import annotations
 
@@ -32,10 +32,5 @@ class LanguageJourney(CalendarCase):
         page.get_by_role("button", name="Call").press("Shift+ArrowLeft")
         self.wait_until_stored(visitor, "DTSTART:20370305T100000")
 
-        page.locator("body").dispatch_event("keydown", {"key": "ы", "code": "KeyS"})
-        page.keyboard.type("c")
-        field = page.locator("#task-name")
-        field.dispatch_event("keydown", {"key": "Escape", "isComposing": True})
-        expect(field).to_be_focused()
-        field.press("Escape")
-        expect(field).not_to_be_focused()
+        page.locator("body").dispatch_event("keydown", {"key": "ф", "code": "KeyA"})
+        expect(page.locator("#agenda")).to_contain_text("Call")

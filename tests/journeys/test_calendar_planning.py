@@ -1,4 +1,4 @@
-"""Moving around in the calendar on a slow network, tasks, and the helps of the form of an event."""
+"""Moving around in the calendar on a slow network, touch, and the helps of the form of an event."""
 
 from __future__ import annotations
 
@@ -15,10 +15,16 @@ from tests.journeys.scriptless import (
 from tests.waiting import PATIENCE_S
 
 WEEK = "/calendar?view=week&date=2037-03-04"
-# The titles that end within a letter or a line.
+# The titles that end within a line, or have a word on two lines.
 CUT_TITLES = """() => [...document.querySelectorAll(".ec-event .title")].filter((title) => {
   const lines = title.getBoundingClientRect().height / parseFloat(getComputedStyle(title).lineHeight);
-  return title.scrollWidth > title.clientWidth || Math.abs(lines - Math.round(lines)) > 0.05;
+  const breaksWord = [...title.textContent.matchAll(/[a-z]+/gi)].some(({ 0: word, index }) => {
+    const range = new Range();
+    range.setStart(title.firstChild, index);
+    range.setEnd(title.firstChild, index + word.length);
+    return new Set([...range.getClientRects()].map(({ top }) => top)).size > 1;
+  });
+  return breaksWord || Math.abs(lines - Math.round(lines)) > 0.05;
 }).map((title) => title.textContent)"""
 
 
@@ -132,40 +138,51 @@ class MovingJourney(CalendarCase):
             if key == "w":  # Each number is below its weekday, however narrow that letter is.
                 expect(page.locator(".ec-col-head b").first).to_have_css("display", "block")
 
+    def test_a_finger_turns_pages_moves_events_and_opens_their_menu(self):
+        owner = self.new_user("tom.touches")
+        self.add(in_session_of(owner), "Call", "DTSTART:20370311T100000", "DURATION:PT1H")
+        size = {"width": PHONE[0], "height": PHONE[1]}
+        phone = self.new_visitor("phone", viewport=size, has_touch=True, is_mobile=True)
+        phone.context.add_cookies(owner.context.cookies())
+        page, screen = phone.page, phone.context.new_cdp_session(phone.page)
+        page.goto(self.origin(owner) + WEEK)
+        event = page.get_by_role("button", name="Call")
+
+        def touch(kind, *points):
+            points = [{"x": x, "y": y} for x, y in points]
+            screen.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
+
+        def hold_and_move(*offsets):
+            box = wait_for(page, event.bounding_box, "the event")
+            x, y = box["x"] + 15, box["y"] + 10
+            touch("touchStart", (x, y))
+            expect(page.locator(".ec-preview")).to_be_visible()
+            for offset in offsets:
+                touch("touchMove", (x + offset, y))
+            touch("touchEnd")
+
+        self.assertLess(wait_for(page, page.locator(".ec-main").bounding_box, "the grid")["y"], 60)
+        touch("touchStart", (320, 20 + PHONE[1] / 2))
+        touch("touchMove", (60, PHONE[1] / 2))
+        touch("touchEnd")
+        expect(event).to_contain_text("Mar 11")
+        hold_and_move(-40, -140)
+        expect(event).to_contain_text("Mar 8")
+        self.wait_until_stored(owner, "20370308T100000")
+        page.reload()
+        hold_and_move()
+        page.locator("#event-menu").get_by_role("button", name="Delete").tap()
+        expect(event).to_be_hidden()
+        expect(page.locator("#notices")).to_contain_text("Event deleted")
+
 
 class PlanningJourney(CalendarCase):
-    def test_tasks_are_added_ticked_off_and_edited(self):
-        visitor = self.new_user("tara.ticks")
-        page = visitor.page
-        weekly = "DTSTART;VALUE=DATE:20370304", "DUE;VALUE=DATE:20370304", "RRULE:FREQ=WEEKLY"
-        self.add(in_session_of(visitor), "Plants", *weekly, "X-APPLE-SORT-ORDER:7", kind="VTODO")
-        self.open_week(visitor)
-        visitor.slow_down()
-        page.keyboard.type("scMilk\nBread\n")
-        titles = page.locator("#task-list li:visible .title")
-        expect(titles).to_have_count(3)
-        self.check_page(visitor)
-
-        page.get_by_label("Done: Plants").click()
-        expect(page.locator("#task-list .due")).to_contain_text("Mar 11")
-        page.get_by_label("Done: Milk").click()
-        expect(titles).to_have_text(["Plants", "Bread"])
-        with page.expect_response("**/calendar/undo"):
-            page.keyboard.press("z")
-        page.get_by_role("link", name="Bread").click()
-        page.get_by_label("Notes").fill("Rye")
-        self.check_page(visitor)
-        page.get_by_role("button", name="Save").click()
-        expect(page.get_by_role("link", name="Bread")).to_contain_text("Rye")
-        expect(titles).to_have_count(3)
-        self.assertIn("X-APPLE-SORT-ORDER:7", self.exported(visitor))
-
     def test_times_of_other_zones_and_long_titles_from_right_to_left(self):
         """The time has the format of the others, and the title keeps its beginning."""
         visitor = self.new_user("rivka.reads")
         page, user = visitor.page, in_session_of(visitor)
         self.add(user, "Call", "DTSTART;TZID=Asia/Tokyo:20370304T230000", "DURATION:PT1H")
-        self.add(user, " ".join(["משימה ארוכה"] * 14), kind="VTODO")
+        self.add(user, " ".join(["משימה ארוכה"] * 14), "DTSTART;VALUE=DATE:20370306")
         self.open_week(visitor)
         page.get_by_role("button", name="Call").click()
         expect(page.locator(".facts dd").first).to_contain_text(
@@ -174,8 +191,8 @@ class PlanningJourney(CalendarCase):
         page.keyboard.press("Escape")
         expect(page.get_by_text("in Asia/Tokyo")).to_be_hidden()
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        page.keyboard.press("s")
-        box = wait_for(page, page.locator("#task-list .title").bounding_box, "the task")
+        page.keyboard.press("a")
+        box = wait_for(page, page.locator("#agenda .title").last.bounding_box, "the title")
         self.assertLess(box["x"] + box["width"], PHONE[0])
 
     def test_an_event_gets_a_free_time_a_reminder_a_room_and_a_file(self):

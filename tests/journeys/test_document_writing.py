@@ -143,6 +143,7 @@ class WritingJourney(EditorJourney):
             f"## Part *{x}*\n\n{'Some **words**. ' * 40}\n\n```\n# no\n```\n" for x in range(300)
         )
         self.open_editor("wrilong", "\n".join(parts))
+        self.page.get_by_role("button", name="Outline").click()
         outline = self.page.get_by_role("navigation", name="Outline")
         expect(outline.get_by_role("button")).to_have_count(300)
         self.write("«Part 150»!")

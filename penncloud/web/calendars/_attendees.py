@@ -170,7 +170,8 @@ class _Bar:
             left, right = 100 - right, 100 - left
         return round(left, 2), round(max(right - left, 0.3), 2)
 
-    def marks(self) -> list[tuple[float, str]]:
+    def marks(self) -> list[tuple[float, str, str]]:
+        """Return the position and text of each mark, and its time unless it stands for a day."""
         days = (self.end - self.start).days
         step = timedelta(days // 5 + 1) if days > 1 else timedelta(hours=3)
         moments = [self.start + step * n for n in range(1, -((self.start - self.end) // step))]
@@ -178,6 +179,7 @@ class _Bar:
             (
                 self.part(x.timestamp(), x.timestamp())[0],
                 date_text(x, "Ed") if days > 1 else hour_text(x),
+                "" if days > 1 else x.isoformat()[:16],
             )
             for x in moments
         ]

@@ -72,6 +72,9 @@ function showFreeTimes(form, place) {
         place.focus({ preventScroll: true });
       }
       place.innerHTML = html;
+      for (const mark of place.querySelectorAll("[data-hour]")) {
+        mark.textContent = clockText(mark.dataset.hour, { hour: "numeric" });
+      }
       for (const button of place.querySelectorAll("[data-start]")) {
         button.textContent = clockText(button.dataset.start, { weekday: "short", day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
       }

@@ -287,3 +287,41 @@ test("a reader sees a change from outside, and cannot restore", async (t) => {
   await ben.shows("dialog del", ["old"]);
   assert.ok(!ben.all("dialog button").map(textOf).includes("Restore"));
 });
+
+test("a person is mentioned by a choice or by the username, also ahead of the server", async (t) => {
+  const [ann, bob] = await openTogether(t, "", "mona", "mentor");
+  const { name } = bob.user;
+  const hasSource = (text) => eventually(() => assert.equal(ann.source().replace(new RegExp(`\\[@${name}]\\(mailto:${name}@[^)]+\\)`, "g"), "M"), text));
+  await typeAt(ann, "Control+End", "Ask @ment");
+  await ann.find("#mention-options [aria-selected=true]", name);
+  await ann.write("{Enter} now");
+  await hasSource("Ask M now");
+  await bob.shows(".cm-content .mention", [`@${name}`]);
+  await eventually(async () => assert.match(await bob.user.request("/notifications"), /mentioned you in a document/));
+
+  ann.setText("");
+  const held = ann.hold(/people/);
+  await ann.write(`\`@${name}\` a@${name} @ment (@${name}.) x`);
+  await bob.hasText(ann.source());
+  bob.view.dispatch({ changes: { from: 0, insert: "So " } });
+  await eventually(() => assert.match(ann.source(), /^So /));
+  held.release();
+  await hasSource(`So \`@${name}\` a@${name} @ment (M.) x`);
+  await ann.write("{Backspace}".repeat(5));
+  await hasSource(`So \`@${name}\` a@${name} @ment (`);
+});
+
+test("the title has no ending, and renaming keeps that of the file", async (t) => {
+  const [ann] = await openTogether(t, "one", "rena");
+  await ann.user.call("PUT", "/dav/Taken.md", "two");
+  await ann.shows("h1", ["Plan"]);
+  await ann.click(await ann.find("h1 bdi"));
+  await ann.fill("Name", "Taken.md");
+  await ann.click("Rename", "dialog[open]");
+  await ann.find("dialog[open] .problem", "Taken.md”");
+  await ann.fill("Name", "Plan 1.2");
+  await ann.click("Rename", "dialog[open]");
+  await ann.shows("h1", ["Plan 1.2"]);
+  assert.match(ann.document.title, /^Plan 1.2 · /);
+  assert.equal(await ann.user.call("GET", "/dav/Plan 1.2.md"), "one");
+});

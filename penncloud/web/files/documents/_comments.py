@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.comments.people import MENTION, author_of, present_users
@@ -21,6 +22,8 @@ from penncloud.services.files.documents.comments.threads import (
     list_threads,
     may_delete,
 )
+from penncloud.services.files.tree.rows import FILES
+from penncloud.services.identity.people import MAX_SUGGESTIONS
 from penncloud.services.identity.profiles import Person
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages
@@ -31,6 +34,7 @@ from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 _URL: Final = f"{DOCUMENT_URL}/comments"
 _MAX_BODY_BYTES: Final = 64 * 1024
+_NEAR_FOLDERS: Final = 5
 _Id = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-z]{1,32}\Z")]
 
 
@@ -95,11 +99,27 @@ class CommentRoutes(Pages):
             raise WebError(403, tr("Guests cannot search for people."))
         typed = unicodedata.normalize("NFKC", request.query.text("q", ""))
         people = await self._cloud.people.suggest(typed[1:]) if typed.startswith("@") else []
+        if typed == "@":
+            people = await self._colleagues(document, document.visitor.name)
         readers = await self._cloud.documents.readers_among(document, [x.name for x in people])
         people.sort(key=lambda each: (each.name != typed[1:].lower(), each.name not in readers))
         return self._context.page(
             request, "files/document-comments-people.html", people=people, readers=readers
         )
+
+    async def _colleagues(self, document: Document[Read], user: str) -> list[Person]:
+        """Return some owners of the file, or some people with whom the user has shared it."""
+        cloud, owner = self._cloud, document.address.owner
+        names = [owner]
+        if owner == user:
+            items = document.file.id, *(each for each, _ in document.folder.path[-_NEAR_FOLDERS:])
+            given = await gather(cloud.grants.given(FILES, owner, each) for each in items)
+            names = [each.grantee for grants in given for each in grants if not each.audience]
+        for group in await cloud.groups.find_all(names[:MAX_SUGGESTIONS]):
+            names += group.members if user in group.members else ()
+        others = [each for each in dict.fromkeys(names) if each != user][:MAX_SUGGESTIONS]
+        people = await cloud.people.get_many(others)
+        return [each for each in people.values() if not each.is_group and not each.is_disabled]
 
     async def write(self, request: WebRequest, document_id: str) -> bytes:
         commenter, body = await self._commenter(request, document_id), request.json(_Write)

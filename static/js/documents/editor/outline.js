@@ -10,6 +10,7 @@ const MAX_HEADINGS = 2000;
 const REFRESH_MS = 500;
 const JUMP_MARGIN_PX = 16;
 const isWide = matchMedia("(min-width: 70rem)");
+const isRoomy = matchMedia("(min-width: 96rem)"); // also for the sidebar and the comments
 
 /** Return the headings. This reads lines, because the syntax tree of a long document ends soon after the part in view. */
 function findHeadings(state) {
@@ -79,8 +80,8 @@ class Outline {
         goTo(view, heading.from);
       }
     });
-    isWide.addEventListener("change", () => this.show(isWide.matches));
-    this.show(isWide.matches);
+    [isWide, isRoomy].forEach((each) => each.addEventListener("change", () => this.show(isRoomy.matches)));
+    this.show(isRoomy.matches);
   }
 
   show(isShown) {

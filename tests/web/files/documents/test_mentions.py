@@ -1,10 +1,13 @@
 """People who are mentioned in the text of a document, and its title."""
 
+import re
+
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.documents.access import document_title
 from penncloud.services.files.documents.mentions import count_mentions
 from penncloud.services.formats.markdown import to_html
+from tests.web.files.documents.case import PASSWORD
 from tests.web.files.documents.test_comments import CommentCase
 
 ADA = r"[@Ada \[PI\]](mailto:ada@example.org)"
@@ -68,3 +71,23 @@ class NotificationTests(CommentCase):
         self.save(guest, self.mention("bob"))
         self.save(ann, "[@bob](mailto:bob@far.example)")
         self.assertEqual((self.content().count(b"@bob"), self.news("bob")), (3, []))
+
+
+class PageTests(CommentCase):
+    def test_a_reader_can_download_it_and_read_it_without_scripts(self):
+        self.do(self.shares.share(self.folder, "eve", can_edit=False))
+        page = self.request("eve", f"GET /file/edit?id=ann/{self.file.id}")
+        self.assertEqual(page.find("<h1><bdi>(.*?)<"), "a")
+        self.assertEqual(page.find('href="([^"]*)" download'), f"/f/ann/{self.file.id}?download=1")
+        self.assertEqual(
+            page.find('<noscript>.*href="([^"]*)"'), f"/f/ann/{self.file.id}?preview=1"
+        )
+
+    def test_the_sign_alone_suggests_colleagues_but_not_the_members_of_other_groups(self):
+        self.do(self.cloud.accounts.create("kim", PASSWORD))
+        for name, members in (("ours", ["ann", "eve"]), ("theirs", ["kim"])):
+            self.do(self.cloud.groups.create(name, members=members))
+            self.do(self.shares.share(self.file, name, can_edit=False))
+        for user, expected in (("ann", ["bob", "eve"]), ("bob", ["ann"])):
+            options = self.ask(user, "/people", "q=@").text
+            self.assertEqual(re.findall('data-value="@(.*?)"', options), expected)
