@@ -2,6 +2,7 @@
 
 import { focusFirstField } from "../core/dialogs.js";
 import { tr } from "../core/i18n.js";
+import { leaveTo } from "../core/leaving.js";
 import { isPlainClick, loadPage } from "../core/navigation.js";
 import { allAnswered, showNotice } from "../core/notice.js";
 import { enhanceTask } from "./form.js";
@@ -24,8 +25,12 @@ function createDialog() {
   return dialog;
 }
 
-/** @param {string} url the address of a task */
+/** @param {string} url the address of a task, or of the list that stands for further ones */
 export async function openTask(url) {
+  if (url.startsWith("/tasks")) {
+    leaveTo(url);
+    return;
+  }
   const dialog = /** @type {HTMLDialogElement | null} */ (document.querySelector(".task-dialog[open]")) ?? createDialog();
   const waiting = Object.assign(document.createElement("p"), { className: "muted", textContent: tr("Loading…") });
   dialog.firstElementChild?.replaceWith(waiting);
