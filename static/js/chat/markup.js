@@ -6,6 +6,9 @@
 /** @typedef {(style: Style, start: number, end: number) => void} Paint */
 /** @typedef {{ sign: string, start: number, end: number, length: number, opens: boolean, closes: boolean }} Delimiter */
 
+// Each closing delimiter is compared with all of them.
+const MAX_OPEN_DELIMITERS = 20;
+
 const QUOTE = /^(?: *>(?= +\S|\p{L}{2}) ?)+/u;
 const ITEM = /^ *(?:[-*]|\d{1,3}[.)]) +(?![-*+] |\d+[.)] )(?=\S)/;
 const HEADING = /^ *#{2,4} +(?=[^\s#].*(?<!#)$)/;
@@ -189,5 +192,6 @@ function pair(closer, open, paint) {
   }
   if (closer.opens && closer.start < closer.end) {
     open.push(closer);
+    open.splice(0, open.length - MAX_OPEN_DELIMITERS);
   }
 }
