@@ -21,7 +21,8 @@ class LongConversationJourney(MailCase):
                 text = f"Letter {number}.\r\n" + "more\r\n" * 60
                 smtp.sendmail("nils@example.org", "thea@penncloud", f"{head}\r\n{text}")
         page.goto(self.origin(thea) + "/mail")
-        page.get_by_role("button", name="Conversations").click()
+        page.get_by_role("button", name="List options").click()
+        page.get_by_role("switch", name="Conversations").click()
         expect(page.locator(".message-row")).to_have_count(12)
         self.line(page, "Re: Plans").first.click()
         entries = page.locator(".thread summary")
@@ -64,7 +65,7 @@ class LongConversationJourney(MailCase):
         self.line(page, "Trip").click()
         expect(page.frame_locator(".thread iframe").first.get_by_text("Note 0")).to_be_visible()
         expect(page.locator(".message-row.unread")).to_have_count(1)
-        page.locator(".dropdown summary").click()
+        page.locator("#message").get_by_role("button", name="More").click()
         page.get_by_role("button", name="Delete only this message").click()
         expect(rows.last).to_contain_text("Nils, Olga 2 messages")
         self.line(page, "Trip").click()

@@ -77,6 +77,6 @@ class MailLaterJourney(MailCase):
         expect(page.get_by_text("Saved to “Trip”.")).to_be_visible()
         self.assertIn("sea.png", page.request.get(self.origin(visitor) + "/files/Trip/").text())
 
-        page.locator("#message summary", has_text="More").click()
+        page.locator("#message").get_by_role("button", name="More").click()
         page.get_by_role("link", name="Create event").click()
         expect(page.get_by_label("Title")).to_have_value("Photos")

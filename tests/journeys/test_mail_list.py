@@ -62,11 +62,11 @@ class MailListJourney(MailCase):
         expect(self.line(page, "Three")).to_have_count(0)
         page.keyboard.press("j")
         page.keyboard.press("v")
-        expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
+        expect(page.locator("#move-menu").get_by_role("button").first).to_be_focused()
         # It keeps the focus when the list is loaded again.
         self.deliver("valentin@penncloud", ["Four"])
         expect(self.line(page, "Four")).to_be_visible()
-        expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
+        expect(page.locator("#move-menu").get_by_role("button").first).to_be_focused()
 
     def test_new_mail_does_not_interrupt_a_drag(self) -> None:
         """The list is loaded again between the press of the mouse button and the first movement."""
@@ -119,8 +119,14 @@ class MailListJourney(MailCase):
         page.set_viewport_size({"width": 360, "height": PHONE[1]})
         self.open(ilona, "Two")
         header = page.locator("#message header")
-        boxes = [header.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "More")]
+        boxes = [header.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "Forward")]
         self.assertLess(abs((boxes[0] or {"y": 0})["y"] - (boxes[1] or {"y": 9})["y"]), 9, boxes)
+        text = page.get_by_role("region", name="Text of the message")
+        self.assertLess(text.evaluate("it => it.getBoundingClientRect().top"), 740 // 3)
+        expect(page.get_by_role("banner")).not_to_be_visible()
+        page.get_by_role("button", name="Move to…").click()
+        expect(page.locator("#move-menu").get_by_text("Trash")).to_be_in_viewport(ratio=1)
+        page.keyboard.press("Escape")
         page.get_by_role("link", name="Back to Inbox").click()
         self.expect_only_list(page)
         self.line(page, "Two").click()
@@ -128,6 +134,32 @@ class MailListJourney(MailCase):
         expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
         page.go_back()
         self.expect_only_list(page)
+
+    def test_compact_rows_are_archived_by_pointer_and_deleted_by_swipe(self) -> None:
+        visitor = self.new_user("swiping")
+        page = visitor.page
+        self.deliver("swiping@penncloud", [f"Note {number}" for number in range(18, 0, -1)])
+        page.set_viewport_size({"width": 1366, "height": 800})
+        page.goto(self.origin(visitor) + "/mail")
+        page.get_by_role("button", name="List options").click()
+        page.get_by_role("switch", name="Compact list").click()
+        page.reload()
+        expect(self.line(page, "Note 18")).to_be_in_viewport(ratio=1)
+        self.line(page, "Note 1").hover()
+        page.locator(".row-tools").get_by_title("Archive").dblclick()
+        expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
+        expect(page.locator(".message-row")).to_have_count(17)
+
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        screen = visitor.context.new_cdp_session(page)
+        y = self.line(page, "Note 3").evaluate("it => it.getBoundingClientRect().top")
+        for kind, xs in (("Start", [300]), ("Move", [260]), ("Move", [90]), ("End", [])):
+            points = [{"x": x, "y": y} for x in xs]
+            screen.send("Input.dispatchTouchEvent", {"type": f"touch{kind}", "touchPoints": points})
+        expect(page.get_by_text("1 message moved to Trash.")).to_be_visible()
+        expect(self.line(page, "Note 3")).to_have_count(0)
+        page.get_by_role("button", name="Undo").click()
+        expect(self.line(page, "Note 3")).to_be_visible()
 
     def test_trash_is_emptied_on_a_phone(self) -> None:
         zoe = self.new_user("zoe")

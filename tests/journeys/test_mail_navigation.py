@@ -50,6 +50,7 @@ class MailNavigationJourney(MailCase):
         self.expect_open(page, "Note 21.")
         self.assertTrue(page.evaluate("window.isSamePage"))
 
+        page.set_viewport_size({"width": 1000, "height": PHONE[1]})  # The other parts appear.
         page.locator(".apps").get_by_role("link", name="Files").click()
         page.wait_for_url(re.compile("/files"))
         headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content") or ""}
@@ -61,8 +62,8 @@ class MailNavigationJourney(MailCase):
         page.get_by_role("link", name="Back to Inbox").press("Enter")
         page.keyboard.type("s")  # The server gets the actions in their order.
         expect(page.get_by_role("button", name="Star", pressed=True)).to_have_count(1)
-        page.get_by_role("link", name="Compose").click()
-        page.wait_for_url("**/compose")
+        self.open_folder(page, "Settings")
+        page.wait_for_url("**/settings")
         page.goto(self.origin(visitor) + "/mail/search?q=is:unread+is:starred")
         self.expect_rows(page, "Note 21.")
 
@@ -137,7 +138,7 @@ class MailNavigationJourney(MailCase):
                 ids = f"Message-ID: <p{number}@x>\r\nReferences: <p0@x>\r\n"
                 smtp.sendmail("nils@example.org", "printing@penncloud", f"{head}{ids}\r\n{text}")
         page.goto(self.origin(visitor) + "/mail/inbox/2")
-        page.locator(".dropdown summary").click()
+        page.locator("#message").get_by_role("button", name="More").click()
         page.get_by_role("link", name="Print").click()
         wait_for(page, lambda: page.evaluate("window.printedQuery"), "the dialog")
         page.goto(page.url + page.evaluate("window.printedQuery"))

@@ -39,7 +39,8 @@ class SharedMailboxJourney(MailCase):
         expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
         self.deliver("frontdesk@penncloud", ["For Odile"])
         self.line(page, "For Odile").click()
-        page.locator("#changes").get_by_label("Move to").select_option("odile/inbox")
+        page.locator("#changes").get_by_role("button", name="Move to…").click()
+        page.locator('#move-menu [value="odile/inbox"]').click()
         expect(page.locator("#notices")).to_contain_text("1 message moved to Inbox of odile")
         self.check_page(odile)
 

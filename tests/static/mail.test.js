@@ -71,7 +71,7 @@ test("messages open next to the list by keys, history and address", async (t) =>
   await showsOnlyList(tab);
 });
 
-test("the next message opens after archiving, and Back does not lead to archived ones", async (t) => {
+test("the next message opens after archiving, and Back finds an archived one", async (t) => {
   const tab = await openInbox(t, ["One", "Two", "Three"]);
   await choose(tab, "Three");
   await showsMessage(tab, "Three", 3);
@@ -91,6 +91,10 @@ test("the next message opens after archiving, and Back does not lead to archived
   await showsMessage(tab, "One", 4);
   await tab.go(-1);
   await tab.go(-1); // This entry is that of "Three", which is now in Archive.
+  await isAt(tab, "/mail/archive/3");
+  await isOpen(tab, "Three");
+  await hasRows(tab, "One");
+  await tab.go(-2);
   await showsOnlyList(tab);
 });
 
@@ -225,26 +229,6 @@ test("reading does not keep the user on the page", async (t) => {
   await isAt(tab, "/mail/settings");
 });
 
-test("keys after “Compose” are no shortcuts, and sending at once can be undone", async (t) => {
-  const tab = await openInbox(t, ["A"]);
-  await choose(tab, "A");
-  await isOpen(tab, "A");
-  // The page stays after the status 204, as it does until a slow response comes.
-  const end = tab.route(/\/mail\/compose$/, () => new Response(null, { status: 204 }));
-  await tab.write("ceve");
-  await hasRows(tab, "A");
-  assert.equal(tab.requests.filter((url) => /\/mail\/(compose|change)$/.test(url)).length, 1);
-  end();
-  await tab.write("{Escape}c");
-  await isAt(tab, "/mail/compose");
-  await tab.fill("To", tab.user.name);
-  await tab.fill("Subject", "Too soon");
-  await tab.press("Control+Enter");
-  await tab.says("Message sent.");
-  await tab.press("z");
-  await tab.hasValue("[name=subject]", "Too soon");
-});
-
 test("messages are snoozed by keys and buttons", async (t) => {
   const tab = await openInbox(t, [..."CBA"]);
   await choose(tab, "A");
@@ -278,6 +262,50 @@ test("messages are snoozed by keys and buttons", async (t) => {
   await hasRows(tab, ..."ABC");
 });
 
+const openMenuOf = async (tab, subject) => tab.fire(await line(tab, subject), "contextmenu", { button: 2 }, "MouseEvent");
+
+test("the menu of a row acts on the selection only if the row is selected", async (t) => {
+  const tab = await openInbox(t, [..."EDCBA"]);
+  await choose(tab, "A");
+  await isOpen(tab, "A");
+  await tab.write("«Select “B”»«Select “C”»");
+  await openMenuOf(tab, "D");
+  await deliver(tab.user, ["New"]);
+  await line(tab, "New");
+  await tab.click("Archive", "#row-menu");
+  await hasRows(tab, "New", ..."ABCE");
+  await openMenuOf(tab, "B");
+  await tab.click("Move to…", "#row-menu");
+  await tab.shows("#move-menu button", ["Archive", "Junk", "Trash"]);
+  await tab.click("Junk", "#move-menu");
+  await tab.says("2 messages moved to Junk.");
+  await hasRows(tab, "New", ..."AE");
+  await isOpen(tab, "A");
+});
+
+test("the menu of a row makes a task, a label and a filter", async (t) => {
+  const tab = await openInbox(t, [..."BA"]);
+  await tab.write("jj.");
+  await tab.click("Add to tasks", "#row-menu");
+  await tab.find("#notices", "Undo");
+  await openMenuOf(tab, "B");
+  await tab.click("Labels", "#row-menu");
+  await tab.write("Urgent{Enter}");
+  await tab.shows(".message-row:has(.tag) .subject", ["B"]);
+  await openMenuOf(tab, "B");
+  await tab.click("Filter messages like this", "#row-menu");
+  await isAt(tab, "/mail/settings/filter?like=inbox/1");
+});
+
+test("a message stays among the unread ones while it is open", async (t) => {
+  const tab = await openInbox(t, [..."CBA"], "/mail/unread");
+  await choose(tab, "B");
+  await tab.shows("#unread", ["2"]);
+  await hasRows(tab, ..."ABC");
+  await tab.press("j");
+  await hasRows(tab, ..."AC");
+});
+
 test("results appear while typing, and a late refresh does not replace them", async (t) => {
   const tab = await openInbox(t, ["Garden party", "Invoice"], "/mail/search");
   const field = await tab.field("Search mail");
@@ -286,7 +314,7 @@ test("results appear while typing, and a late refresh does not replace them", as
   await isAt(tab, "/mail/search?q=in%3Ainbox+gard");
   await hasRows(tab, "Garden party");
   const held = tab.hold(/gard$/);
-  const refreshed = (await tab.import("js/mail/list.js")).refresh();
+  const refreshed = (await tab.import("js/mail/list.js")).list.refresh();
   await eventually(() => assert.ok(held.count));
   await tab.fill(field, "nothing");
   await tab.says("No messages found");

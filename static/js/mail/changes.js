@@ -1,332 +1,212 @@
-// Moves, marks and deletes messages. The page shows the result at once, and takes it back if the server does not agree.
-// Without scripts, the same forms load the list again.
+// Moves, marks, labels, snoozes and deletes messages. The page shows the result at once, and takes it back if the server does not agree.
+// Without scripts, the same buttons load the list again.
 
-import { requestOnce } from "../core/http.js";
-import { tr, trc, trn } from "../core/i18n.js";
-import { choiceOfOpenMessage, choiceOfRows, currentChoice, inTurn, keepingTurns } from "./choice.js";
-import {
-  currentRow, focusRow, focusedRow, folderLink, forgetList, holdList, isListBusy, listUrl, pathOf, rows, selectedRows, setListBusy,
-  successorOf,
-} from "./list.js";
+import { postJson } from "../core/http.js";
+import { tr, trn } from "../core/i18n.js";
+import { act, allAnswered, showNotice } from "../core/notice.js";
+import { choiceAt, choiceOfRows, isChoiceKnown, selection, turns } from "./choice.js";
+import { describeLabelling, labelEffect, watchLabelMenu } from "./labels.js";
+import { chooseTime } from "./later.js";
+import { describeChange, successorOf } from "./list-logic.js";
+import { currentRow, focusRow, focusedRow, list, pathOf, rowWith, rows } from "./list.js";
 import { closeMessage, openRow } from "./navigation.js";
-import { mailUrl, messageAt } from "./place.js";
-import { clearSelection, isEverythingSelected } from "./selection.js";
-import { act, allAnswered, hideNotice, showNotice } from "../core/notice.js";
-import { isMessageShown, openPath } from "./reading-pane.js";
+import { all, find, focusedIn, folderOf, get, mailUrl, messageAt, on } from "./page.js";
+import { openPath, showStar } from "./reading-pane.js";
+import { run } from "./requests.js";
 
-const NOTICE_MS = 15_000;
-const RETRY_MS = 1_000;
-const MAX_RETRIES = 30;
+/** @import { Choice } from "./choice.js" */
+/** @import { Row } from "./page.js" */
+/** @import { Result } from "./requests.js" */
+/** @typedef {{ action: string, target?: string, label?: string }} Action */
+/** @typedef {{ apply: () => void, revert: () => void }} Effect */
 
-const notices = document.getElementById("notices");
+const fieldsOf = (/** @type {Choice} */ { paths, conversations }) => ({ messages: paths.map(messageAt), conversations });
+const includesOpen = (/** @type {Choice} */ choice) => choice.paths.includes(openPath()) || choice.rows.some((row) => find("[aria-current]", row));
 
-// Requests
-
-/** Send a change and return the server's notice. If a server fails, another one continues. */
-async function send(change) {
-  for (let retries = 0; ; retries += 1) {
-    try {
-      const response = await requestOnce(`${mailUrl}/change`, { method: "POST", json: change, isRepeatable: true, keepalive: true });
-      return new DOMParser().parseFromString(await response.text(), "text/html").body.firstElementChild;
-    } catch (error) {
-      if (!error.retryable || retries === MAX_RETRIES) {
-        throw error;
-      }
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-    }
-  }
-}
-
-/** Run a change to its end, and return the last notice. The server tells after each second how far it is. */
-export async function run(change) {
-  for (let hasProgress = false; ; hasProgress = true) {
-    const notice = await send(change);
-    const progress = notice.querySelector("progress");
-    change = JSON.parse(notice.dataset.next);
-    if (!progress) {
-      if (hasProgress) {
-        hideNotice();
-      }
-      return { text: notice.firstChild.textContent.trim(), opposite: change, areGone: "gone" in notice.dataset };
-    }
-    showNotice(notice.firstElementChild.textContent);
-    notices.firstElementChild.after(progress);
-  }
-}
-
-/** Like `act`. The list is loaded again only when the server has all that it shows. */
-function actOnList({ apply, revert, ...others }) {
-  const held = (change) => () => {
-    holdList(allAnswered());
+/** Like `act`. The list is loaded again only when the server has all that it shows. @param {Effect} effect @param {object} others */
+function actOnList({ apply, revert }, others) {
+  const held = (/** @type {() => void} */ change) => () => {
+    list.hold(allAnswered());
     change();
   };
   return act({ apply: held(apply), revert: held(revert), ...others });
 }
 
-let hideTimer = 0;
-new MutationObserver(() => {
-  clearTimeout(hideTimer);
-  if (notices.hasChildNodes() && !notices.querySelector("progress")) {
-    hideTimer = setTimeout(hideNotice, NOTICE_MS);
-  }
-}).observe(notices, { childList: true });
-
-// Removing rows
-
-// A message that is moved back gets a new UID. When the list has it, the user returns to it, unless they have gone elsewhere.
-let returning = null;
-
-document.addEventListener("mail-list", () => {
-  if (returning && !isListBusy()) {
-    const { id, thread, wasOpen, url } = returning;
-    const row = url === location.href && rows().find((each) => each.dataset.id === id || each.dataset.thread === thread);
-    returning = null;
-    const isAtWork = document.activeElement.matches("#reading :is(textarea, iframe)"); // for example on a reply
-    if (row && wasOpen && !isAtWork) {
-      keepingTurns(() => openRow(row));
-    } else if (row && !openPath()) {
+/**
+ * A message that is moved back gets a new UID. When the list has it, the user returns to it, unless they have gone elsewhere.
+ * @param {Row} old @param {boolean} wasOpen
+ */
+function returnTo({ dataset: { id, thread } }, wasOpen) {
+  const url = location.href;
+  document.addEventListener("mail-list", () => {
+    const row = url === location.href && (rows().find((each) => each.dataset.id === id) ?? rowWith(thread));
+    if (row && wasOpen && !focusedIn("textarea, iframe")) {
+      turns.keeping(() => openRow(row));
+    } else if (row && !openPath() && !focusedIn("textarea, iframe")) {
       focusRow(row);
     }
-  }
-});
+  }, { once: true });
+}
 
-/** Return `apply` and `revert` for taking the rows of a choice out of the list. The user goes on with the next row. */
-function removalOf({ paths, rows: removed }) {
-  const list = listUrl();
-  const wasOpen = paths.includes(openPath()) || removed.includes(currentRow());
+/** Take rows out of the list. The user goes on with the next one. @param {Choice} choice @returns {Effect} */
+function removalOf(choice) {
+  const [url, wasOpen, removed] = [list.url(), includesOpen(choice), choice.rows];
   const gaps = removed.map(() => document.createComment("")); // They keep the places of the rows.
   const first = wasOpen ? currentRow() : removed[0];
   function apply() {
-    const isOpen = paths.includes(openPath()) || removed.includes(currentRow());
-    const losesFocus = removed.includes(focusedRow()) || document.activeElement.closest("#list .head, #delete-forever") || document.activeElement === document.body;
-    const next = successorOf(isOpen ? currentRow() : focusedRow() ?? removed[0], removed);
-    const keepsRow = isOpen && !removed.includes(currentRow());
-    returning = null;
+    const isOpen = includesOpen(choice);
+    const left = isOpen ? currentRow() : focusedRow() ?? removed[0];
+    const next = left && removed.includes(left) ? successorOf(rows(), left, removed) : undefined;
     removed.forEach((row, index) => row.replaceWith(gaps[index]));
     if (isOpen) {
-      openRow(keepsRow ? null : next, { replace: true });
-    } else if (losesFocus) {
+      openRow(next, { replace: true });
+    } else if (focusedIn("#list .head, #delete-forever, .menu") || document.activeElement === document.body) {
       focusRow(next);
     }
   }
   function revert() {
     removed.forEach((row, index) => gaps[index].replaceWith(row));
-    if (list !== listUrl()) {
-      forgetList(list);
-      return;
+    list.invalidate(url);
+    if (first && url === list.url()) {
+      returnTo(first, wasOpen);
     }
-    setListBusy();
-    returning = first && { id: first.dataset.id, thread: first.dataset.thread ?? "", wasOpen, url: location.href };
   }
   return { apply, revert };
 }
 
-const fieldsOf = ({ paths, conversations }) => ({ messages: paths.map(messageAt), conversations });
-
-export const hasChoice = () => currentChoice() !== null;
-
-/** Return whether the user has chosen all messages of a folder or search, also those on other pages. */
-export const isEverythingChosen = () => isEverythingSelected() && Boolean(currentChoice()?.isSelection);
-
-/**
- * Take the chosen messages out of the list, as `act` does. `send({ messages, conversations })` gets the fields of a BulkChange,
- * and `text(count)` returns the notice. With `keepsRows`, the list stays as it is.
- */
-export function removeChosen({ text, send: sendRemoval, undo, keepsRows }) {
-  inTurn(() => {
-    const choice = currentChoice();
-    if (choice) {
-      clearSelection();
-      const effect = keepsRows ? { apply() {}, revert() {} } : removalOf(choice);
-      actOnList({ ...effect, text: text(choice.paths.length), send: () => sendRemoval(fieldsOf(choice)), undo });
-    }
-  });
-}
-
-// Marking rows
-
-const isStarred = (button) => button.getAttribute("aria-pressed") === "true";
-
-// The page of a message can be older than a star that it got while it was loading.
-let earlyStar = null;
-document.addEventListener("mail-message", () => {
-  if (earlyStar?.path === openPath()) {
-    document.querySelector("#changes .star")?.setAttribute("aria-pressed", earlyStar.isSet);
-  }
-  earlyStar = null;
-});
-
-/** Return `apply` and `revert` for showing a mark, such as "unread". */
-function markingOf({ paths, rows: marked }, mark) {
-  const isSet = mark === "unread" || mark === "starred";
-  if (mark === "read" || mark === "unread") {
-    const changed = marked.filter((row) => row.classList.contains("unread") !== isSet);
-    const show = (value) => changed.forEach((row) => row.classList.toggle("unread", value));
-    function apply() {
-      show(isSet);
-      if (isSet && paths.includes(openPath())) {
-        closeMessage();
-      }
-    }
-    return { apply, revert: () => show(!isSet) };
-  }
-  const ofMessage = paths.includes(openPath()) ? [...document.querySelectorAll("#changes .star")] : [];
-  const changed = [...marked.map((row) => row.querySelector(".star")), ...ofMessage].filter((star) => isStarred(star) !== isSet);
+/** Show a mark, such as "unread". @param {Choice} choice @param {string} mark @returns {Effect} */
+function markingOf(choice, mark) {
+  const [isSet, isStar] = [mark === "unread" || mark === "starred", mark.endsWith("starred")];
+  const changed = choice.rows.filter((row) => (isStar ? get(".star", row).ariaPressed === "true" : row.matches(".unread")) !== isSet);
+  /** @param {boolean} value */
   function show(value) {
-    changed.forEach((star) => star.setAttribute("aria-pressed", value));
-    earlyStar = paths.includes(openPath()) && !isMessageShown() ? { path: openPath(), isSet: value } : earlyStar;
+    changed.forEach((row) => (isStar ? get(".star", row).setAttribute("aria-pressed", `${value}`) : row.classList.toggle("unread", value)));
+    const isUnchanged = value !== isSet && choice.rows.some((row) => pathOf(row) === openPath() && !changed.includes(row));
+    if (isStar && choice.paths.includes(openPath()) && !isUnchanged) {
+      showStar(value);
+    } else if (mark === "unread" && value && choice.paths.includes(openPath())) {
+      closeMessage();
+    }
   }
   return { apply: () => show(isSet), revert: () => show(!isSet) };
 }
 
-/** Add or remove the star of a row, or without one that of the open message. */
+/** @param {Action} action @param {Choice} choice @returns {Effect} */
+function effectOf(action, choice) {
+  if (action.label) {
+    return labelEffect(action, { rows: choice.rows, isOpen: includesOpen(choice) });
+  }
+  return ["move", "delete"].includes(action.action) ? removalOf(choice) : markingOf(choice, action.action);
+}
+
+/** Add or remove the star of a row, or without one that of the open message. @param {Row | null} [row] */
 export function toggleStar(row) {
-  const button = row?.querySelector(".star") ?? document.querySelector("#changes .star");
-  if (!button || document.querySelector("main.read-only")) {
-    return;
+  const button = row ? get(".star", row) : find("#changes .star");
+  if (button && !find("main.read-only")) {
+    const choice = row ? choiceOfRows([row]) : { paths: [openPath()], rows: rows().filter((each) => pathOf(each) === openPath()), form: "" };
+    const action = button.ariaPressed === "true" ? "unstarred" : "starred";
+    actOnList(markingOf(choice, action), { send: () => run({ action, ...fieldsOf(choice) }) });
   }
-  const choice = row ? choiceOfRows([row]) : { paths: [openPath()], rows: rows().filter((each) => pathOf(each) === openPath()) };
-  const action = isStarred(button) ? "unstarred" : "starred";
-  actOnList({ ...markingOf(choice, action), send: () => run({ action, ...fieldsOf(choice) }) });
 }
 
-// Changes
-
-/** Return the name of the folder to which messages are moved. `target` is OWNER/FOLDER in another mailbox. */
-function nameOf(target) {
-  if (!target.includes("/")) {
-    return folderLink(target === "inbox" ? mailUrl : `${mailUrl}/${target}`)?.querySelector("span").textContent ?? target;
-  }
-  const option = document.querySelector(`[name="other"] option[value="${CSS.escape(target)}"]`);
-  return tr("{folder} of {owner}", { folder: option?.textContent ?? trc("mail folder", "Inbox"), owner: target.split("/")[0] });
-}
-
-/** Return the notice of a change, in the words of changed.html. */
-function describe({ action, target }, { paths, rows: changed, conversations }) {
-  const count = paths.length;
-  const folder = action === "move" && nameOf(target);
-  if (conversations !== undefined && changed.some((row) => row.querySelector(".counted"))) {
-    return {
-      move: trn("{count} conversation moved to {folder}.", "{count} conversations moved to {folder}.", count, { folder }),
-      delete: trn("{count} conversation deleted.", "{count} conversations deleted.", count),
-      read: trn("{count} conversation marked as read.", "{count} conversations marked as read.", count),
-      unread: trn("{count} conversation marked as unread.", "{count} conversations marked as unread.", count),
-      starred: trn("{count} conversation starred.", "{count} conversations starred.", count),
-    }[action];
-  }
-  return {
-    move: trn("{count} message moved to {folder}.", "{count} messages moved to {folder}.", count, { folder }),
-    delete: trn("{count} message deleted.", "{count} messages deleted.", count),
-    read: trn("{count} message marked as read.", "{count} messages marked as read.", count),
-    unread: trn("{count} message marked as unread.", "{count} messages marked as unread.", count),
-    starred: trn("{count} message starred.", "{count} messages starred.", count),
-  }[action];
-}
-
-const effectOf = ({ action }, choice) => (action === "move" || action === "delete" ? removalOf(choice) : markingOf(choice, action));
-
-/** Change everything that matches. Only the server knows how many messages that are. */
-async function changeEverything(action, fields) {
+/** Change everything that matches. Only the server knows how many messages that are. @param {Action} action @param {object} fields */
+function changeEverything(action, fields) {
   const effect = effectOf(action, choiceOfRows(rows()));
-  let result;
-  async function undo() {
-    showNotice((await run(result.opposite)).text);
+  async function send() {
+    const { text, opposite } = await run({ ...action, ...fields });
+    const undo = () => actOnList({ apply: effect.revert, revert: effect.apply }, { send: async () => showNotice((await run(opposite)).text) });
+    showNotice(text, action.action === "delete" ? null : undo);
   }
-  if (await actOnList({ ...effect, send: async () => { result = await run({ ...action, ...fields }); } })) {
-    showNotice(result.text, action.action === "delete" ? null : () => actOnList({ apply: effect.revert, revert: effect.apply, send: undo }));
-  }
+  actOnList(effect, { send });
 }
 
-/** Change the messages of a choice. `action` is for example {action: "move", target: "archive"}. */
+/** @param {Action} action for example {action: "move", target: "archive"} @param {Choice} choice */
 export function changeMessages(action, choice) {
-  const everything = choice.isSelection && clearSelection();
+  const everything = choice.isSelection && selection.everything;
+  if (choice.isSelection && !action.label) {
+    selection.clear();
+  }
   if (everything) {
-    changeEverything(action, everything);
+    changeEverything(action, everything.fields);
     return;
   }
-  const text = describe(action, choice);
-  async function sendChange() {
+  const text = action.label ? describeLabelling(action) : describeChange(action.action, choice.paths.length, {
+    folder: all("#move-menu button").find((each) => each.getAttribute("value") === action.target)?.dataset.name,
+    areConversations: choice.rows.some((row) => find(".counted", row)),
+  });
+  async function send() {
     const result = await run({ ...action, ...fieldsOf(choice) });
-    const { total, threads } = result.opposite;
+    const [{ total = 0, threads }, shown] = [result.opposite, find("[data-notice] > span")];
     if (result.areGone) {
       showNotice(result.text);
     } else if (action.action === "move" && !total) {
       throw new Error(tr("These messages cannot be moved to that folder."));
-    } else if (Math.min(total, threads?.length ?? total) < choice.paths.length && notices.firstElementChild?.textContent === text) {
-      // Only some were changed. "Undo" stays.
-      notices.firstElementChild.textContent = result.text;
+    } else if (total && Math.min(total, threads?.length ?? total) < choice.paths.length && shown && shown.textContent === text) {
+      shown.textContent = result.text; // Only some were changed. "Undo" stays.
     }
     return result;
   }
-  const undo = action.action === "delete" ? null : ({ opposite }) => run(opposite);
-  actOnList({ ...effectOf(action, choice), text, send: sendChange, undo });
+  const undo = action.action === "delete" ? null : (/** @type {Result} */ { opposite }) => run(opposite);
+  actOnList(effectOf(action, choice), { text, send, undo });
 }
 
-/** Ask before messages are deleted forever. */
-async function confirmDeletion() {
-  const dialog = document.getElementById("delete-forever");
+/** Ask before messages are deleted forever. @param {() => void} proceed */
+function confirmDeletion(proceed) {
+  const dialog = /** @type {HTMLDialogElement} */ (get("#delete-forever"));
   dialog.returnValue = "";
+  dialog.onclose = () => dialog.returnValue === "delete" && proceed();
   dialog.showModal();
-  await new Promise((resolve) => dialog.addEventListener("close", resolve, { once: true }));
-  return dialog.returnValue === "delete";
 }
 
-/** Return the action of a button, or null if it is another button. */
-function actionOf({ name, value }) {
-  if (name === "as") {
-    return { action: value };
-  }
-  if (name === "delete") {
-    return { action: "delete" };
-  }
-  return name === "to" ? { action: "move", target: value } : null;
-}
+/** Return a choice with the present rows of its messages. The list can be replaced while a dialog is open. @param {Choice} choice */
+const renewed = (choice) => ({ ...choice, rows: choice.rows.flatMap((row) => rowWith(pathOf(row)) ?? []) });
 
-/** Do what a button of `choice.form` does. */
-export async function pressButton(button, choice) {
-  const action = actionOf(button);
-  if (action.action !== "delete" || (await confirmDeletion())) {
-    changeMessages(action, choice);
-  }
-}
-
-export const choiceOfSelection = () => ({ ...choiceOfRows(selectedRows()), isSelection: true });
-
-async function changeByForm(form, action, button) {
-  if (action.action === "delete" && !(await confirmDeletion())) {
+/** @param {HTMLElement} button @param {Choice} choice */
+async function snooze({ dataset }, choice) {
+  if (choice.isSelection && selection.everything) {
+    showNotice(tr("Only one page of messages can be snoozed at a time. Nothing was snoozed."));
     return;
   }
-  if (button?.id === "empty") {
-    clearSelection();
-    changeEverything(action, JSON.parse(button.dataset.selection));
-  } else if (form.id === "list") {
-    inTurn(() => selectedRows().length && changeMessages(action, choiceOfSelection()));
+  const time = await chooseTime(dataset.snooze);
+  selection.clear();
+  actOnList("stays" in dataset ? { apply() {}, revert() {} } : removalOf(renewed(choice)), {
+    text: trn("{count} message snoozed.", "{count} messages snoozed.", choice.paths.length),
+    send: () => postJson(`${mailUrl}/snooze`, { ...fieldsOf(choice), ...time }, { isRepeatable: true }),
+    undo: "again" in dataset ? null : (/** @type {{ undo?: object }} */ { undo }) => undo && run(undo),
+  });
+}
+
+/** Do to the messages what a button says. @param {HTMLElement | null} button @param {Choice | null} choice */
+export function pressButton(button, choice) {
+  if (!(button instanceof HTMLButtonElement) || !choice) {
+    return;
+  }
+  if (button.dataset.snooze) {
+    snooze(button, choice);
+  } else if (button.name === "delete") {
+    confirmDeletion(() => changeMessages({ action: "delete" }, renewed(choice)));
   } else {
-    inTurn(() => openPath() && changeMessages(action, choiceOfOpenMessage(form.id === "single")));
+    changeMessages(button.name === "as" ? { action: button.value } : { action: "move", target: button.value }, choice);
   }
 }
 
-document.addEventListener("submit", (event) => {
-  const { target: form, submitter } = event;
-  const action = ["list", "changes", "single"].includes(form.id) && submitter && actionOf(submitter);
-  if (action) {
-    event.preventDefault();
-    changeByForm(form, action, submitter);
+on("click", ":is(#list, #changes, #single, #row-menu, #move-menu) button:is([name], [data-snooze])", (button, event) => {
+  event.preventDefault();
+  if (button.matches(".star")) {
+    toggleStar(/** @type {Row | null} */ (button.closest(".message-row")));
+  } else if (button.id === "empty") {
+    confirmDeletion(() => changeEverything({ action: "delete" }, JSON.parse(button.dataset.selection ?? "")));
+  } else {
+    turns.add(() => pressButton(button, choiceAt(button)), isChoiceKnown);
   }
 });
 
-document.addEventListener("click", (event) => {
-  const button = event.target.closest("button.star");
-  if (button) {
-    event.preventDefault();
-    toggleStar(button.closest(".message-row"));
-  }
-});
+on("beforetoggle", "#move-menu", (menu) => {
+  const folders = choiceAt(menu)?.paths.map(folderOf);
+  all("button", menu).forEach((button) => (button.hidden = Boolean(folders?.every((each) => each === button.getAttribute("value")))));
+}, true);
 
-// "Move to" needs no further button.
-document.addEventListener("change", ({ target }) => {
-  if (target.name === "other" && target.value) {
-    changeByForm(target.form, { action: "move", target: target.value });
-    target.value = "";
-  }
+watchLabelMenu((opener) => {
+  const choice = choiceAt(opener);
+  return choice && { rows: choice.rows, isOpen: includesOpen(choice), change: (action) => changeMessages(action, renewed(choice)) };
 });

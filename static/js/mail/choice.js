@@ -1,102 +1,119 @@
-// What keys and buttons act on: the messages that the user has chosen, also while the page does not show them yet.
-//
-// A choice has the `paths` of its messages, their `rows`, and the `form` with their buttons. If it has `conversations`, the
-// messages stand for their conversations up to that UID.
+// What keys and buttons act on: the messages that the user has selected or opened, also while the page does not show them yet.
 
-import { currentRow, focusedRow, isListBusy, pathOf, rows, selectedRows } from "./list.js";
-import { messageAt } from "./place.js";
-import { isListedInFolder, isMessageShown, isPaneShown, openPath } from "./reading-pane.js";
+import { tr, trn } from "../core/i18n.js";
+import { openerOf } from "../core/menu.js";
+import { Turns, rangeOf } from "./list-logic.js";
+import { checkboxOf, currentRow, focusedRow, keyOf, list, pathOf, rowWith, rows, selectedRows } from "./list.js";
+import { find, folderOf, get, on } from "./page.js";
+import { isMessageShown, isPaneShown, openPath } from "./reading-pane.js";
 
-// The user no longer expects a key to have an effect after this time.
-const MAX_WAIT_MS = 10_000;
+/** @import { Row } from "./page.js" */
+/**
+ * `form` has the buttons for the messages. With `conversations`, they stand for their conversations up to that UID.
+ * @typedef {{ paths: string[], rows: Row[], form: string, conversations?: number, isSelection?: boolean }} Choice
+ */
 
-function conversationsOf(form) {
-  const field = form?.elements.conversations;
-  return field ? Number(field.value) : undefined;
+/** The checkboxes of the list, and the selection of more messages than it shows. */
+class Selection {
+  /** @type {{ url: string, fields: object } | null} All messages of a folder or search, as the server expects them. */
+  everything = null;
+  #lastClicked = "";
+
+  constructor() {
+    on("click", ".message-row > input", (box, { shiftKey }) => {
+      const row = /** @type {Row} */ (box.parentElement);
+      this.#check(shiftKey ? rangeOf(rows(), rowWith(this.#lastClicked), row) : [], checkboxOf(row).checked);
+      this.#lastClicked = keyOf(row);
+    });
+    on("change", "#list [type=checkbox]", (box) => {
+      this.everything = null;
+      this.#check(box.id === "select-all" ? rows() : [], box.matches(":checked"));
+    });
+    on("click", "#select-everything button", () => {
+      this.everything = this.everything ? null : { url: list.url(), fields: JSON.parse(get("#select-everything").dataset.selection ?? "") };
+      this.#check(rows(), Boolean(this.everything));
+    });
+    document.addEventListener("mail-list", () => {
+      this.everything = this.everything?.url === list.url() ? this.everything : null;
+      this.#check(this.everything ? rows() : [], true);
+    });
+    this.#show();
+  }
+
+  clear() {
+    this.everything = null;
+    this.#check(rows(), false);
+  }
+
+  /** @param {Row[]} changed @param {boolean} isSelected */
+  #check(changed, isSelected) {
+    changed.forEach((row) => (checkboxOf(row).checked = isSelected));
+    this.#show();
+  }
+
+  #show() {
+    const [label, offer, count] = [find("#select-all + span"), find("#select-everything"), selectedRows().length];
+    const checked = count > 0 && count === rows().length;
+    if (label) {
+      Object.assign(get("#select-all"), { checked, indeterminate: count > 0 && !checked });
+      label.textContent = count || tr("Select all");
+      // Phones have no room for the words around the number, so the stylesheet adds them.
+      [label.dataset.before, label.dataset.after = ""] = trn("{count} selected", "{count} selected", count, { count: "\n" }).split("\n");
+      label.toggleAttribute("data-count", count > 0);
+    }
+    if (offer) {
+      offer.hidden = !checked && !this.everything;
+      get("[data-page]", offer).hidden = Boolean(this.everything);
+      get("[data-everything]", offer).hidden = !this.everything;
+    }
+  }
 }
 
-export function choiceOfRows(chosen) {
-  const form = document.getElementById("list");
-  return { paths: chosen.map(pathOf), rows: chosen, form, conversations: conversationsOf(form) };
-}
+export const selection = new Selection();
 
-/** Return the choice of the open message. `isSingle`: without its conversation. */
-export function choiceOfOpenMessage(isSingle = false) {
-  const path = openPath();
-  const form = document.getElementById(isMessageShown() ? "changes" : "list");
+const conversationsOf = (/** @type {string} */ form) => Number(find(`${form} [name=conversations]`)?.getAttribute("value")) || undefined;
+
+/** @type {(chosen: Row[]) => Choice} */
+export const choiceOfRows = (chosen) => ({ paths: chosen.map(pathOf), rows: chosen, form: "#list", conversations: conversationsOf("#list") });
+
+const choiceOfSelection = () => (selectedRows().length ? { ...choiceOfRows(selectedRows()), isSelection: true } : null);
+
+/** `isSingle`: without its conversation. @returns {Choice | null} */
+function choiceOfOpenMessage(isSingle = false) {
+  const [path, current, thread] = [openPath(), currentRow(), find("#message")?.dataset.thread];
+  const form = isMessageShown() ? "#changes" : "#list";
   const conversations = isSingle ? undefined : conversationsOf(form);
-  const thread = document.getElementById("message")?.dataset.thread;
-  function isChosen(row) {
-    if (conversations === undefined) {
-      return pathOf(row) === path && !row.querySelector(".counted");
-    }
-    const isInThread = row === currentRow() || (thread && row.dataset.inThread === thread);
-    return isInThread && messageAt(pathOf(row))[0] === messageAt(path)[0];
-  }
-  return { paths: [path], rows: rows().filter(isChosen), form, conversations };
+  const chosen = rows().filter((row) => (conversations
+    ? (row === current || (thread && row.dataset.inThread === thread)) && folderOf(pathOf(row)) === folderOf(path)
+    : pathOf(row) === path && !find(".counted", row)));
+  return path ? { paths: [path], rows: chosen, form, conversations } : null;
 }
 
-/** Return the choice of the selected rows, or else of the open message, or else of the row with the focus, or null. */
+/** Return what a key acts on: the selected rows, or else the open message, or else the row with the focus. */
 export function currentChoice() {
-  if (selectedRows().length && (isPaneShown() || !openPath())) {
-    return { ...choiceOfRows(selectedRows()), isSelection: true };
-  }
-  if (openPath()) {
-    return choiceOfOpenMessage();
-  }
-  return focusedRow() ? choiceOfRows([focusedRow()]) : null;
+  const row = focusedRow();
+  return ((isPaneShown() || !openPath()) && choiceOfSelection()) || choiceOfOpenMessage() || (row ? choiceOfRows([row]) : null);
 }
 
-/** Return whether enough is loaded to know the choice, and the message after it. */
-export const isChoiceKnown = () => !isListBusy() && (!openPath() || isMessageShown() || isListedInFolder());
-
-let waiting = [];
-let isRunning = false;
-
-/** Call `action` when `isReady()`, after the earlier actions. Usually that is at once. */
-export function inTurn(action, isReady = isChoiceKnown) {
-  dropOutdated();
-  waiting.push({ action, isReady, time: Date.now() });
-  runWaiting();
-}
-
-/** Each action relies on those before it, so all are dropped together. */
-function dropOutdated() {
-  if (waiting.length && Date.now() - waiting[0].time > MAX_WAIT_MS) {
-    waiting = [];
+/** Return what a button or a row acts on. A selected row stands for all of them. @param {HTMLElement} [element] @returns {Choice | null} */
+export function choiceAt(element) {
+  const menu = element?.closest("#row-menu, #move-menu");
+  if (menu) {
+    return choiceAt(openerOf(menu));
   }
-}
-
-function runWaiting() {
-  if (isRunning) {
-    return;
+  const clicked = element?.closest(".message-row");
+  if (clicked instanceof HTMLElement) {
+    const row = rowWith(keyOf(clicked)); // The list can be replaced while a menu is open.
+    return row ? (checkboxOf(row).checked && choiceOfSelection()) || choiceOfRows([row]) : null;
   }
-  dropOutdated();
-  keepingTurns(() => {
-    while (waiting[0]?.isReady()) {
-      waiting.shift().action();
-    }
-  });
+  return element?.closest(".conversation") ? choiceOfOpenMessage(Boolean(element.closest("#single"))) : choiceOfSelection();
 }
 
-/** Call `action`. If it opens a message or a list, the actions that wait are meant for that. */
-export function keepingTurns(action) {
-  const wasRunning = isRunning;
-  isRunning = true;
-  try {
-    action();
-  } finally {
-    isRunning = wasRunning;
-  }
-}
+/** Return whether enough is loaded to know the choice. The form of a folder has an action, and the same buttons as its messages. */
+export const isChoiceKnown = () => !list.isBusy() && (!openPath() || isMessageShown() || Boolean(rowWith(openPath()) && find("#list[action]")));
 
-for (const name of ["mail-list", "mail-message"]) {
-  document.addEventListener(name, () => queueMicrotask(runWaiting));
-}
+export const turns = new Turns();
 
-// What waits was not meant for a place to which the user goes by other means.
-document.addEventListener("mail-choice", () => {
-  if (!isRunning) {
-    waiting = [];
-  }
-});
+document.addEventListener("mail-list", () => queueMicrotask(() => turns.run()));
+document.addEventListener("mail-message", () => queueMicrotask(() => turns.run()));
+document.addEventListener("mail-choice", () => turns.interrupt());

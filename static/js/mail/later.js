@@ -1,67 +1,27 @@
-// Snoozing messages, and sending one later. Both ask for the time in one dialog.
+// The dialog that asks for the time until which a message is snoozed, or at which it is sent.
 
-import { postJson } from "../core/http.js";
-import { tr, trn } from "../core/i18n.js";
-import { mailUrl } from "./place.js";
-import { showNotice } from "../core/notice.js";
+import { copyOf, find, get, on } from "./page.js";
 
-let dialog = null;
-
-/** Ask for a time. The promise gives the fields `later` and `later_at`, and stays pending if the user cancels. */
-function chooseTime(heading) {
-  if (!dialog) {
-    dialog = document.getElementById("later-dialog").content.firstElementChild.cloneNode(true);
-    dialog.querySelector("[data-cancel]").addEventListener("click", () => dialog.close());
-    document.body.append(dialog);
-  }
-  dialog.querySelector("h2").textContent = heading;
+/** The promise stays pending if the user cancels. @returns {Promise<{ later: string, later_at: string }>} */
+export function chooseTime(heading = "") {
+  const dialog = /** @type {HTMLDialogElement} */ (find(".later-dialog") ?? document.body.appendChild(copyOf(get("#later-dialog"))));
+  get("h2", dialog).textContent = heading;
+  get("[data-cancel]", dialog).onclick = () => dialog.close();
   dialog.showModal();
   return new Promise((resolve) => {
     // The event "close" can come after the next key, which may choose another message.
     dialog.onsubmit = (event) => {
       event.preventDefault();
       dialog.close();
-      resolve({ later: event.submitter.value, later_at: dialog.querySelector("input").value });
+      resolve({ later: event.submitter?.getAttribute("value") ?? "", later_at: dialog.querySelector("input")?.value ?? "" });
     };
   });
 }
 
-async function sendLater({ form, dataset }) {
-  const time = await chooseTime(dataset.heading);
-  form.elements.later.value = time.later;
-  form.elements.later_at.value = time.later_at;
-  form.requestSubmit(form.elements.schedule);
-}
-
-// The page for writing has no list, and none of its scripts.
-const changes = document.querySelector("#mail-list, #reading") && await import("./changes.js");
-
-async function snooze() {
-  const button = document.querySelector("[data-snooze]");
-  if (button && changes.isEverythingChosen()) {
-    showNotice(tr("Only one page of messages can be snoozed at a time. Nothing was snoozed."));
-    return;
+on("click", "#send-later", async (button) => {
+  const form = /** @type {HTMLFormElement} */ (button.closest("form"));
+  for (const [name, value] of Object.entries(await chooseTime(button.dataset.heading))) {
+    get(`[name=${name}]`, form).setAttribute("value", value);
   }
-  const time = button && changes.hasChoice() && await chooseTime(button.dataset.snooze);
-  if (time) {
-    const isAgain = "again" in button.dataset;
-    changes.removeChosen({
-      text: (count) => trn("{count} message snoozed.", "{count} messages snoozed.", count),
-      send: (chosen) => postJson(`${mailUrl}/snooze`, { ...chosen, ...time }, { isRepeatable: true }),
-      undo: isAgain ? undefined : ({ undo }) => undo && changes.run(undo),
-      keepsRows: "stays" in button.dataset,
-    });
-  }
-}
-
-document.addEventListener("click", ({ target }) => {
-  if (target.closest("[data-snooze]")) {
-    snooze();
-  } else if (target.closest("#send-later")) {
-    sendLater(target.closest("button"));
-  }
+  form.requestSubmit(get("#schedule"));
 });
-
-if (changes) {
-  (await import("./shortcuts.js")).addShortcut("b", tr("Snooze"), snooze);
-}

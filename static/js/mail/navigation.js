@@ -1,154 +1,166 @@
-// Moves between the folders and messages of a mailbox without loading the page again.
+// Moves between the folders, searches and messages of a mailbox without loading the page again.
 // The entry of a message in the browser's history names the list from which it was opened.
 
-import {
-  chooseList, currentRow, cursorRow, focusRow, folderLink, isListBusy, linkOf, listUrl, pathOf, plainListUrl, refresh, showTitle, successorOf,
-} from "./list.js";
-import { mailUrl, messageAt } from "./place.js";
 import { Navigation, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
+import { whileTyping } from "../core/search.js";
+import { plainListUrl, successorOf } from "./list-logic.js";
+import { currentRow, focusRow, list, pathOf, rows } from "./list.js";
+import { find, focusedIn, folderLink, folderOf, get, mailUrl, on } from "./page.js";
 import { chooseMessage, isMessageShown, isPaneShown, openPath, showFailure, showMessage } from "./reading-pane.js";
 
-const PREPARED_MS = 60_000;
+/** @import { Row } from "./page.js" */
 
-const section = document.getElementById("mail-list");
-const pane = document.getElementById("reading");
+const PREPARED_MS = 60_000;
+const SEARCH = `${mailUrl}/search`;
+
+const section = get("#mail-list");
+const pane = get("#reading");
 
 // Drafts open in the editor.
-const isMessage = (path) => (messageAt(path)?.[0] ?? "drafts") !== "drafts";
-const isFolder = (path) => Boolean(folderLink(path)) && (path === mailUrl || (path.startsWith(`${mailUrl}/`) && !path.includes("@", mailUrl.length)));
-const isList = (path) => isFolder(path) || path === `${mailUrl}/search`;
-
-// Scroll positions. Without the reading pane, the whole page is scrolled.
-
-const scrollerOf = (element) => (isPaneShown() ? element : document.scrollingElement);
+const isMessage = (/** @type {string} */ path) => (folderOf(path) ?? "drafts") !== "drafts";
+const isInMailbox = (/** @type {string} */ path) => `${path}/`.startsWith(`${mailUrl}/`) && !path.includes("@", mailUrl.length);
 const isListShown = () => isPaneShown() || !openPath();
-let isListPlaced = false;
-let restoredTop = null; // of the message
+// Without the reading pane, the whole page is scrolled.
+const scrollerOf = (/** @type {Element} */ element) => (isPaneShown() ? element : document.documentElement);
+const stateOf = (/** @type {Row | undefined} */ row) =>
+  row && [pathOf(row), row.className, get("a", row).textContent, get(".star", row).ariaPressed].join();
 
-function savePositions() {
-  if (isListShown() && isListPlaced) {
-    saveScroll(listUrl(), scrollerOf(section));
-  }
-  if (isMessageShown()) {
-    saveScroll(openPath(), scrollerOf(pane));
-  }
-}
+/** The list and the message, with their scroll positions. Its functions are those that `Navigation` asks for. */
+class View {
+  #isListPlaced = false;
+  #messageTop = NaN;
+  /** @type {{ state?: string, until: number, page: Promise<Document | null> } | null} The next message, while its row stays the same. */
+  #prepared = null;
 
-function placeList() {
-  if (!isListPlaced && isListShown() && !isListBusy()) {
-    isListPlaced = true;
-    restoreScroll(listUrl(), scrollerOf(section));
-    currentRow()?.scrollIntoView({ block: "nearest" });
-    if (document.activeElement === section) {
-      focusRow(cursorRow());
+  constructor() {
+    history.scrollRestoration = "manual";
+    addEventListener("pagehide", () => this.#savePositions());
+    document.addEventListener("mail-list", () => this.#placeList());
+    // A formatted text gets its height only when its frame is loaded.
+    on("load", "iframe.html", () => scrollerOf(pane).scrollTop === this.#messageTop && requestAnimationFrame(() => this.#placeMessage()), true);
+    this.#placeList();
+    if (openPath() && !location.hash) {
+      this.#placeMessage();
     }
   }
-}
 
-function placeMessage() {
-  restoreScroll(openPath(), scrollerOf(pane));
-  restoredTop = scrollerOf(pane).scrollTop;
-}
+  /** A result of the search field opens with the list of its own folder. @param {URL} url @param {Element} [link] */
+  owns = ({ pathname: path }, link) =>
+    (isMessage(path) || path === SEARCH || (folderLink(path) && isInMailbox(path))) && !link?.closest("[data-suggestions]");
 
-// A formatted text gets its height only when its frame is loaded.
-pane.addEventListener("load", ({ target }) => {
-  if (target.matches("iframe.html") && scrollerOf(pane).scrollTop === restoredTop) {
-    requestAnimationFrame(placeMessage);
-  }
-}, true);
-
-// The next message is loaded in advance. It is valid while its row stays the same.
-
-let prepared = null;
-
-const stateOf = (row) => row && [pathOf(row), row.className, row.textContent, row.querySelector(".star").getAttribute("aria-pressed")].join();
-
-function prepareNext() {
-  const row = successorOf(currentRow(), []);
-  prepared = row && isMessage(pathOf(row)) ? { state: stateOf(row), time: Date.now(), page: loadPage(pathOf(row)).catch(() => null) } : null;
-}
-
-async function loadMessage(url, signal) {
-  const isPrepared = prepared && !url.search && prepared.state === stateOf(currentRow()) && Date.now() - prepared.time < PREPARED_MS;
-  const page = isPrepared && prepared.page;
-  prepared = null;
-  return (await page) || loadPage(url, { signal });
-}
-
-function choose(url) {
-  const path = isMessage(url.pathname) ? url.pathname : "";
-  const list = path ? history.state?.list ?? listUrl() : plainListUrl(url);
-  const hadMessage = Boolean(openPath());
-  savePositions();
-  isListPlaced &&= list === listUrl() && (isPaneShown() || !(path || hadMessage));
-  history.replaceState({ list }, "");
-  chooseList(list);
-  chooseMessage(path);
-  placeList();
-  if (!path) {
-    showTitle();
-    if (document.activeElement === document.body || pane.contains(document.activeElement)) {
-      focusRow(cursorRow());
-      (hadMessage ? cursorRow() : null)?.scrollIntoView({ block: "nearest" });
-    }
-  } else if (isPaneShown() && currentRow() && !pane.contains(document.activeElement)) {
-    focusRow(currentRow());
-    currentRow().scrollIntoView({ block: "nearest" });
-  } else {
+  /** @param {URL} url */
+  choose = (url) => {
+    const path = isMessage(url.pathname) ? url.pathname : "";
+    const listUrl = path ? history.state?.list ?? list.url() : plainListUrl(url);
+    const hadMessage = Boolean(openPath());
+    this.#savePositions();
+    this.#isListPlaced &&= listUrl === list.url() && (isPaneShown() || !(path || hadMessage));
+    history.replaceState({ list: listUrl }, "");
+    list.choose(listUrl);
+    chooseMessage(path);
+    this.#placeList();
     currentRow()?.scrollIntoView({ block: "nearest" });
-    if (!document.activeElement.closest("#changes")) {
+    if (!path) {
+      document.title = list.title();
+      if (document.activeElement === document.body || focusedIn("#reading")) {
+        focusRow(list.cursorRow());
+        (hadMessage ? list.cursorRow() : null)?.scrollIntoView({ block: "nearest" });
+      }
+    } else if (isPaneShown() && currentRow() && !focusedIn("#reading")) {
+      focusRow(currentRow());
+    } else if (!focusedIn("#changes")) {
       pane.focus({ preventScroll: true });
     }
+    document.dispatchEvent(new Event("mail-choice"));
+  };
+
+  /** Lists load themselves. @param {URL} url @param {AbortSignal} signal */
+  load = async (url, signal) => {
+    const prepared = this.#prepared;
+    const isValid = prepared && !url.search && prepared.state === stateOf(currentRow()) && Date.now() < prepared.until;
+    this.#prepared = null;
+    return isMessage(url.pathname) ? (isValid && (await prepared.page)) || loadPage(url, { signal }) : null;
+  };
+
+  /** @param {Document | null} page */
+  show = (page) => {
+    const path = page && find(".conversation", page)?.dataset.path;
+    if (page && path === openPath()) {
+      showMessage(page);
+      this.#placeMessage();
+      const row = successorOf(rows(), currentRow());
+      if (row && isMessage(pathOf(row))) {
+        this.#prepared = { state: stateOf(row), until: Date.now() + PREPARED_MS, page: loadPage(pathOf(row)).catch(() => null) };
+      }
+    } else if (page) {
+      navigation.go(path ? path + location.search : list.url(), { replace: true }); // It was moved or deleted.
+      list.refresh();
+    }
+  };
+
+  fail = showFailure;
+
+  #savePositions() {
+    if (isListShown() && this.#isListPlaced) {
+      saveScroll(list.url(), scrollerOf(section));
+    }
+    if (isMessageShown()) {
+      saveScroll(openPath(), scrollerOf(pane));
+    }
   }
-  document.dispatchEvent(new Event("mail-choice"));
+
+  #placeList() {
+    if (!this.#isListPlaced && isListShown() && !list.isBusy()) {
+      this.#isListPlaced = true;
+      restoreScroll(list.url(), scrollerOf(section));
+      currentRow()?.scrollIntoView({ block: "nearest" });
+      if (document.activeElement === section) {
+        focusRow(list.cursorRow());
+      }
+    }
+  }
+
+  #placeMessage() {
+    restoreScroll(openPath(), scrollerOf(pane));
+    this.#messageTop = scrollerOf(pane).scrollTop;
+  }
 }
 
-function show(page) {
-  if (page?.getElementById("message")) {
-    showMessage(page);
-    placeMessage();
-    prepareNext();
-  } else if (page) {
-    closeMessage({ replace: true }); // It was moved or deleted, and the server has responded with the list.
-    refresh();
-  }
-}
-
-export const navigation = new Navigation({
-  // A result of the search field opens with the list of its own folder.
-  owns: ({ pathname }, link) => (isMessage(pathname) || isList(pathname)) && !link?.closest("[data-suggestions]"),
-  choose,
-  load: (url, signal) => (isMessage(url.pathname) ? loadMessage(url, signal) : null), // Lists load themselves.
-  show,
-  fail: showFailure,
-});
+const navigation = new Navigation(new View());
 
 /** Show only the list. With `replace`, Back does not return to the message. */
-export function closeMessage(options) {
-  navigation.go(listUrl(), options);
-}
+export const closeMessage = (options = { replace: false }) => navigation.go(list.url(), options);
 
-/** Open the message of a row. If it is a draft, or there is no row, show only the list. */
-export function openRow(row, options) {
+/** Open the message of a row. If it is a draft, or there is no row, show only the list. @param {Row} [row] */
+export function openRow(row, options = { replace: false }) {
   if (row && isMessage(pathOf(row))) {
-    navigation.go(linkOf(row).href, options);
+    navigation.go(pathOf(row), options);
   } else {
     closeMessage(options);
     focusRow(row);
   }
 }
 
-history.scrollRestoration = "manual";
-addEventListener("pagehide", savePositions);
-document.addEventListener("mail-list", placeList);
-placeList();
 if (openPath()) {
-  history.replaceState({ list: listUrl() }, "");
-  pane.querySelector(".back").href = listUrl();
-  if (!location.hash) {
-    placeMessage();
-  }
+  history.replaceState({ list: list.url() }, "");
+  get(".back", pane).setAttribute("href", list.url());
 } else if (location.search) {
-  // A notice such as "Message sent" does not come back with the place.
-  navigation.record(listUrl(), { replace: true });
+  navigation.record(list.url(), { replace: true }); // A notice such as "Message sent" does not come back with the place.
+}
+
+// The page of a search shows the results while the user types.
+if (location.pathname === SEARCH) {
+  const field = /** @type {HTMLInputElement} */ (get("[role=search] [name=q]"));
+  whileTyping(async (/** @type {AbortSignal} */ signal, /** @type {string} */ address) => {
+    const url = plainListUrl(new URL(address, location.href));
+    const page = await loadPage(url, { signal });
+    const replace = list.url().startsWith(SEARCH);
+    list.choose(url, page);
+    navigation.go(url, { replace });
+  });
+  document.addEventListener("mail-choice", () => {
+    if (document.activeElement !== field) {
+      field.value = new URL(list.url(), location.href).searchParams.get("q") ?? "";
+    }
+  });
 }

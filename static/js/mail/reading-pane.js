@@ -1,147 +1,149 @@
 // The open message: next to the list on wide screens, and else in its place.
 // After a message is put into the page, the document gets the event "mail-message".
 
+import { Drafts } from "../core/drafts.js";
 import { request } from "../core/http.js";
 import { leaveTo } from "../core/leaving.js";
-import { createProblem, currentRow, holdList, listUrl, pathOf, setCurrent } from "./list.js";
-import { mailUrl, messageAt } from "./place.js";
-import { fitFrames } from "./message-frame.js";
-import { parsePage } from "../core/navigation.js";
+import { loadPage, parsePage } from "../core/navigation.js";
 import { afterActions } from "../core/notice.js";
+import { currentRow, focusRow, list, subjectOf } from "./list.js";
+import { fitFrames, onSubmit } from "./message-content.js";
+import { all, copyOf, createProblem, find, focusedIn, folderOf, get, mailUrl, on } from "./page.js";
+import { Replies } from "./writing/replies.js";
 
 const MAX_MARKED = 50; // by one request
-const LAST_OPENED = "last-opened-message";
+const SENDING_MS = 60_000; // A reply joins its conversation when it can no longer be undone.
 
-const isWide = matchMedia("(min-width: 72rem)"); // as in css/mail.css
-const pane = document.getElementById("reading");
-
-let chosenPath = messageAt(location.pathname) ? location.pathname : "";
+const wide = matchMedia("(min-width: 72rem)"); // as in css/mail.css
+const pane = get("#reading");
+const lastOpened = new Drafts("last-opened-message", { isText: true });
 
 /** Return the path of the message that the user has opened, or "". It may still be loading. */
-export const openPath = () => chosenPath;
-export const isMessageShown = () => Boolean(document.getElementById("message"));
-export const isPaneShown = () => isWide.matches && pane.parentElement.classList.contains("with-reading-pane");
+export const openPath = () => find(".conversation", pane)?.dataset.path ?? "";
+export const isMessageShown = () => Boolean(find("#message"));
+export const isPaneShown = () => wide.matches && Boolean(find("main.with-reading-pane"));
 
-/** Return whether the list has the row of the open message, and the same buttons. */
-export function isListedInFolder() {
-  const row = currentRow();
-  return Boolean(row) && pathOf(row) === chosenPath && !listUrl().startsWith(`${mailUrl}/search`);
-}
+export const replies = new Replies(pane, {
+  openPath,
+  leave: () => (isPaneShown() && currentRow() ? focusRow(currentRow()) : pane.focus({ preventScroll: true })),
+  onSent(path) {
+    document.addEventListener("mail-list", () => path === openPath() && updateThread(path), { signal: AbortSignal.timeout(SENDING_MS) });
+    list.refresh();
+  },
+});
 
 /** Mark the messages that an element names as read. This is a separate request, because GET must not change data. */
-export function markRead(element) {
-  const { unread, folder } = element?.dataset ?? {};
-  if (!unread) {
+function markRead(element = find("#message")) {
+  const uids = element?.dataset.unread?.split(" ");
+  if (!element || !uids) {
     return;
   }
   delete element.dataset.unread;
   if (element.id === "message") {
     currentRow()?.classList.remove("unread");
   }
-  async function send() {
-    for (const uids = unread.split(" "); uids.length;) {
+  const send = async () => {
+    while (uids.length) {
       const body = new URLSearchParams([...uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]), ["as", "read"]]);
-      await request(`${mailUrl}/${folder}/mark`, { method: "POST", body, isRepeatable: true, keepalive: true });
+      await request(`${mailUrl}/${element.dataset.folder}/mark`, { method: "POST", body, isRepeatable: true, keepalive: true });
     }
-  }
+  };
   // If it fails, the message stays unread until it is opened again.
-  holdList(afterActions(send).catch(() => {}));
+  list.hold(afterActions(send).catch(() => {}));
 }
 
-/** Put a conversation, or nothing, into the pane. A control that had the focus passes it to its counterpart. */
+/** A button that had the focus passes it to its counterpart. @param {HTMLElement | null} conversation */
 function replaceConversation(conversation) {
-  const old = pane.querySelector(".conversation");
-  const focused = old?.contains(document.activeElement) && document.activeElement;
-  old?.remove();
-  if (!conversation) {
-    return;
+  const focused = /** @type {HTMLButtonElement | null} */ (focusedIn(".conversation *"));
+  find(".conversation", pane)?.remove();
+  if (conversation) {
+    pane.prepend(conversation);
+    get(".back", conversation).setAttribute("href", list.url());
   }
-  pane.prepend(conversation);
-  conversation.querySelector(".back").href = listUrl();
-  if (focused) {
-    const isSame = (each) => each.name && each.name === focused.name && each.value === focused.value;
-    ([...conversation.querySelectorAll("button, select")].find(isSame) ?? pane).focus({ preventScroll: true });
+  if (conversation && focused) {
+    const buttons = [...conversation.querySelectorAll("button")];
+    (buttons.find(({ name, value }) => name && name === focused.name && value === focused.value) ?? pane).focus({ preventScroll: true });
   }
+  list.markCurrentRow();
+  replies.show();
 }
 
-/** Take the present message away, and show what the list knows about the one at `path`. "" closes the message. */
+/** Take the present message away, and show what the list knows about another. "" closes it. @param {string} path */
 export function chooseMessage(path) {
-  if (path === chosenPath) {
+  if (path === openPath()) {
     return;
   }
+  const [loading, tools] = [copyOf(get("#loading-message")), find("#changes")];
+  loading.dataset.path = path;
   // The buttons stay under the pointer. They act on the chosen message, see choice.js.
-  const tools = messageAt(path)?.[0] === messageAt(chosenPath)?.[0] && document.getElementById("changes")?.cloneNode(true);
-  const loading = path && document.getElementById("loading-message").content.firstElementChild.cloneNode(true);
-  chosenPath = path;
-  localStorage.removeItem(LAST_OPENED);
-  if (tools) {
-    loading.querySelector(".tools").replaceWith(tools);
+  if (tools && folderOf(path) === folderOf(openPath())) {
+    get(".tools", loading).replaceWith(copyOf(tools));
   }
-  replaceConversation(loading);
-  setCurrent(path);
-  const row = path && currentRow();
+  lastOpened.remove();
+  replaceConversation(path ? loading : null);
+  const row = currentRow();
   if (row) {
-    loading.querySelector(".title").textContent = row.querySelector(".subject").lastChild.textContent;
-    loading.querySelector(".star")?.setAttribute("aria-pressed", row.querySelector(".star").getAttribute("aria-pressed"));
+    get(".title", loading).textContent = subjectOf(row);
+    find(".star", loading)?.setAttribute("aria-pressed", `${get(".star", row).ariaPressed}`);
   }
 }
 
-/** Show the chosen message from its page. */
+/** Show or remove the star of the open message, also if its page is still loading and lacks this change. @param {boolean} isSet */
+export function showStar(isSet) {
+  const path = openPath();
+  find("#changes .star")?.setAttribute("aria-pressed", `${isSet}`);
+  if (!isMessageShown()) {
+    document.addEventListener("mail-message", () => path === openPath() && showStar(isSet), { once: true });
+  }
+}
+
+/** Show the chosen message. @param {Document} page */
 export function showMessage(page) {
-  replaceConversation(document.adoptNode(page.querySelector(".conversation")));
-  setCurrent(chosenPath);
+  replaceConversation(document.adoptNode(get(".conversation", page)));
   document.title = page.title;
   fitFrames(pane);
-  localStorage.setItem(LAST_OPENED, chosenPath);
-  markRead(document.getElementById("message"));
+  lastOpened.save("", openPath());
+  markRead();
   document.dispatchEvent(new Event("mail-message"));
 }
 
-/** Show why the chosen message cannot be loaded. */
+/** Show why the chosen message cannot be loaded. @param {Error} error */
 export function showFailure(error) {
-  const conversation = pane.querySelector(".conversation");
-  conversation.removeAttribute("aria-busy");
-  conversation.querySelector(":scope > .problem")?.remove();
-  conversation.querySelector(".tools").after(createProblem(error.message));
+  get(".conversation").ariaBusy = null;
+  find(".conversation > .problem")?.remove();
+  get(".conversation > .tools").after(createProblem(error.message));
 }
 
-/** Post a form of the message, for example to show its images, and show the result. */
-async function submit(form, submitter) {
-  const path = chosenPath;
-  const url = submitter?.getAttribute("formaction") ?? form.getAttribute("action");
-  const body = new URLSearchParams(new FormData(form, submitter));
-  const response = await request(url, { method: "POST", headers: { accept: "text/html" }, body });
-  const page = parsePage(await response.text());
-  if (path !== chosenPath) {
+/** Bring the later messages of the conversation up to date. Those that stay keep their state. @param {string} path */
+async function updateThread(path) {
+  const page = await loadPage(path).catch(() => null);
+  if (!page || !find("#message", page) || path !== openPath() || !isMessageShown()) {
     return;
   }
-  if (page.getElementById("message")) {
-    showMessage(page);
-  } else {
-    leaveTo(response.url); // The result is another page, such as a new contact.
+  const [shown, present] = [all("#later li"), all("#later li", page)];
+  /** @type {(entries: HTMLElement[], others: HTMLElement[]) => HTMLElement[]} */
+  const without = (entries, others) => entries.filter((entry) => !others.some((each) => each.dataset.path === entry.dataset.path));
+  if (!find("#later") && present.length) {
+    get("#message").after(get("#later", page));
   }
+  without(present, shown).forEach((entry) => fitFrames(get("#later ul").appendChild(entry)));
+  without(shown, present).forEach((entry) => entry.remove());
 }
 
-// On the window, so that the listeners for single forms come first.
-addEventListener("submit", (event) => {
-  const form = event.target;
-  if (!event.defaultPrevented && pane.contains(form) && form.method === "post") {
-    event.preventDefault();
-    submit(form, event.submitter).catch((error) => form.prepend(createProblem(error.message)));
-  }
+// The other forms of a message, for example to show its images. The result can be another page, such as a new contact.
+onSubmit("#message form[method=post]", async (url, body) => {
+  const path = openPath();
+  const response = await request(url, { method: "POST", headers: { accept: "text/html" }, body });
+  const page = parsePage(await response.text());
+  return path === openPath() && (find("#message", page) ? showMessage(page) : leaveTo(response.url));
 });
 
-pane.addEventListener("toggle", ({ target }) => {
-  if (target.matches(".thread details")) {
-    markRead(target);
-  }
-}, { capture: true }); // This event does not bubble.
+on("toggle", ".thread details", markRead, true);
 
 // Mail opens where the user has left it. What has become unread there meanwhile stays so until the user turns to it.
-pane.addEventListener("pointerdown", () => markRead(document.getElementById("message")));
-if (chosenPath && localStorage.getItem(LAST_OPENED) !== chosenPath) {
-  localStorage.setItem(LAST_OPENED, chosenPath);
-  markRead(document.getElementById("message"));
-} else if (!chosenPath) {
-  localStorage.removeItem(LAST_OPENED);
+on("pointerdown", "#reading", () => markRead());
+if (lastOpened.read() !== openPath()) {
+  lastOpened.save("", openPath());
+  markRead();
 }
+replies.show();

@@ -1,0 +1,124 @@
+// What is within a message: the frames of formatted texts, attachments, notes with a form, and printing.
+
+import { postForm } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
+import { addTask } from "../tasks/add-task.js";
+import { all, find, get, on } from "./page.js";
+
+const MIN_ZOOM = 0.5;
+
+/** @type {WeakSet<Document>} */
+const connected = new WeakSet();
+
+/** Make a frame as high as its content. The frame itself cannot run scripts. @param {HTMLIFrameElement} frame */
+function fit(frame) {
+  const content = frame.contentDocument;
+  if (!content?.body || content.URL === "about:blank" || !frame.clientWidth) {
+    return; // It is in a closed part of the conversation, or was removed.
+  }
+  if (!connected.has(content)) {
+    connected.add(content);
+    // Shortcuts also work after a click into the text.
+    content.addEventListener("keydown", (event) => frame.dispatchEvent(new KeyboardEvent("keydown", event)) || event.preventDefault());
+    content.fonts.ready.then(() => fit(frame));
+    content.addEventListener("load", () => fit(frame), true);
+    content.addEventListener("toggle", () => fit(frame), true);
+  }
+  // Messages that are too wide for the screen are reduced, as far as they stay readable.
+  const { body, documentElement: root } = content;
+  body.style.zoom = "";
+  const zoom = root.clientWidth / root.scrollWidth;
+  body.style.zoom = zoom < 1 ? String(Math.max(zoom, MIN_ZOOM)) : "";
+  const scrollbar = frame.clientHeight - root.clientHeight;
+  frame.style.height = `${Math.ceil(root.getBoundingClientRect().height) + scrollbar}px`;
+}
+
+/** Fit the frames in an element that was added to the page. @param {ParentNode} root */
+export function fitFrames(root) {
+  for (const frame of /** @type {HTMLIFrameElement[]} */ (all("iframe.html", root))) {
+    frame.addEventListener("load", () => fit(frame));
+    fit(frame);
+    let width = frame.clientWidth;
+    new ResizeObserver(() => {
+      if (frame.clientWidth !== width) {
+        width = frame.clientWidth;
+        fit(frame);
+      }
+    }).observe(frame);
+  }
+}
+
+fitFrames(document);
+on("toggle", ".thread details[open]", (entry) => {
+  const template = entry.querySelector("template");
+  if (template) {
+    template.replaceWith(template.content);
+    fitFrames(entry);
+  }
+}, true);
+
+// The server renders the conversation as one document, because browsers cut frames at the end of a page.
+on("click", "#print", (link, event) => {
+  event.preventDefault();
+  const frame = Object.assign(document.createElement("iframe"), { id: "printed", tabIndex: -1, ariaHidden: "true" });
+  frame.src = link.getAttribute("href") ?? "";
+  // Error pages cannot be shown in frames.
+  frame.onload = () => (frame.contentDocument ? frame.contentWindow?.print() : location.assign(frame.src));
+  find("#printed")?.remove();
+  document.body.append(frame);
+});
+
+// Without its thumbnail, an attachment has its icon.
+on("error", ".attachments .thumbnail", (image) => image.remove(), true);
+for (const image of /** @type {HTMLImageElement[]} */ (all(".attachments .thumbnail"))) {
+  if (image.complete && image.currentSrc && !image.naturalWidth) {
+    image.remove();
+  }
+}
+
+/** Send forms with a script. @param {string} selector @param {(url: string, fields: URLSearchParams, form: HTMLElement) => unknown} send */
+export function onSubmit(selector, send) {
+  on("submit", selector, async (form, event) => {
+    const isTaken = event.defaultPrevented || form.ariaBusy;
+    event.preventDefault();
+    if (!isTaken) {
+      const url = event.submitter?.getAttribute("formaction") ?? form.getAttribute("action") ?? "";
+      const fields = /** @type {any} */ (new FormData(/** @type {HTMLFormElement} */ (form), event.submitter));
+      await Promise.resolve(send(url, new URLSearchParams(fields), form)).catch((error) => showNotice(failureText(error)));
+    }
+  });
+}
+
+const failureText = (/** @type {unknown} */ error) => tr("That did not work. {reason}", { reason: /** @type {Error} */ (error).message });
+
+onSubmit("[data-leaves]", async (url, fields) => location.assign((await postForm(url, fields)).location));
+onSubmit("#add-task", (_, fields) => addTask({ title: fields.get("title") ?? "", link: fields.get("link") ?? "" }));
+
+onSubmit("[data-save]", async (url, fields) => {
+  const { pickFolder } = await import("../files/picker.js");
+  const folder = await pickFolder({ title: tr("Save to Files"), action: tr("Save here") });
+  if (folder) {
+    fields.set("folder", folder.id);
+    showNotice(tr("Saving to “{folder}”…", { folder: folder.name }));
+    const { warning = "" } = await postForm(url, fields);
+    const saved = tr("Saved to “{folder}”.", { folder: folder.name });
+    showNotice(`${saved} ${warning}`.trim());
+    get("[data-notice] > span").after(Object.assign(document.createElement("a"), { href: folder.url, textContent: tr("Open folder") }));
+  }
+});
+
+// If the one click fails, the other ways are offered.
+onSubmit("[data-unsubscribe]", async (url, fields, form) => {
+  const status = get("[role=status]", form);
+  form.ariaBusy = "true";
+  try {
+    await postForm(url, fields);
+    Object.assign(status, { textContent: status.dataset.done, tabIndex: -1 }).focus();
+    get("button", form).remove();
+  } catch (error) {
+    status.textContent = failureText(error);
+    all(".unscripted", form).forEach((link) => link.classList.remove("unscripted"));
+  }
+  form.ariaBusy = null;
+});
