@@ -24,20 +24,21 @@ PRIORITIES: Final = {
 }
 # What a `TaskRow` takes in a cache.
 ROW_BYTES: Final = 2000
-# More would push the hours of the grid out of sight.
-_OVERDUE_IN_GRID: Final = 3
+# Of one day, and of the overdue ones. More would push the hours of the grid out of sight.
+_MOST_ALL_DAY: Final = 4
 _LENGTH_IN_GRID: Final = timedelta(minutes=30)
 
 
 class TaskRow(msgspec.Struct, frozen=True):
     """`due` is a day, or a time in the reader's zone. `calendar` is a title.
 
-    id, parent: digests of the calendar and a UID. position: the key for sorting.
+    id, parent: digests of the calendar and a UID. position, age: the keys for sorting.
     """
 
     id: str
     parent: str
-    position: tuple[bool, float, int, str, float]
+    position: tuple[bool, float, int]
+    age: tuple[str, float]
     url: str
     tick_url: str
     key: str
@@ -76,7 +77,8 @@ def row_of(task: Task, zone: tzinfo, color: str, domain: str) -> TaskRow:
     return TaskRow(
         id=_digest(view.key, item.uid),
         parent=_digest(view.key, todo_details.parent_of(content)),
-        position=(task.is_done, time_s, rank, created, item.modified),
+        position=(task.is_done, time_s, rank),
+        age=(created, item.modified),
         url=event_url(view, item.name, action="tasks"),
         tick_url=event_url(view, item.name, action="tick"),
         key=task.key,
@@ -96,7 +98,7 @@ def row_of(task: Task, zone: tzinfo, color: str, domain: str) -> TaskRow:
 
 
 def ordered(rows: Iterable[TaskRow]) -> list[TaskRow]:
-    return sorted(rows, key=lambda row: row.position)
+    return sorted(rows, key=lambda row: (row.position, row.age))
 
 
 def families(rows: Sequence[TaskRow]) -> list[Family]:
@@ -124,11 +126,18 @@ def families(rows: Sequence[TaskRow]) -> list[Family]:
 
 def tasks_for_grid(rows: Sequence[TaskRow], today: date) -> list[dict[str, Any]]:
     """Return ordered tasks in the form of the grid's events. Those of earlier days are on today."""
-    overdue = [row for row in rows if row.day < today]
-    entries = [_entry(row, today, is_overdue=True) for row in overdue[: _OVERDUE_IN_GRID + 1]]
-    if len(overdue) > len(entries):
-        entries[-1] |= {"title": translate(tr("More overdue tasks")), "url": "/tasks?view=today"}
-    return entries + [_entry(x, x.due, is_overdue=False) for x in rows if x.due and x.day >= today]
+    entries, by_day = [], dict[date, list[dict[str, Any]]]()
+    for row in rows:
+        is_overdue = row.day < today
+        entry = _entry(row, row.due if row.due and not is_overdue else today, is_overdue=is_overdue)
+        same = by_day.setdefault(date.min if is_overdue else row.day, []) if entry["allDay"] else []
+        if len(same) < _MOST_ALL_DAY:
+            same.append(entry)
+            entries.append(entry)
+        else:
+            title = tr("More overdue tasks") if is_overdue else tr("More tasks")
+            same[-1].update(title=translate(title), url="/tasks")
+    return entries
 
 
 def _entry(row: TaskRow, due: Time, *, is_overdue: bool) -> dict[str, Any]:

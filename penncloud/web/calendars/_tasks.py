@@ -31,7 +31,7 @@ from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done, undo_text
 from penncloud.web.calendars._task_form import TypedTask
 from penncloud.web.calendars._task_lists import TaskLists
-from penncloud.web.calendars._task_rows import families, ordered
+from penncloud.web.calendars._task_rows import families
 from penncloud.web.calendars._typed import read_json
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
@@ -147,7 +147,8 @@ class TaskPages(Pages):
     ) -> bytes:
         lists, zone, view, content = self._lists, time_zone(request), task.view, task.item.content
         row, members = lists.row(task, zone), await self._tasks.members(view)
-        subtasks = ordered(lists.row(each, zone) for each in await subtasks_of(task))
+        subtasks = [lists.row(each, zone) for each in await subtasks_of(task)]
+        subtasks.sort(key=lambda each: each.age)  # A tick must not move the next one away.
         parent = await view.find(uid) if (uid := parent_of(content)) else None
         if parent and (parent.is_masked or parent.content.kind != "VTODO"):
             parent = None

@@ -204,6 +204,11 @@ class DayTests(TaskCase):
         last = ["14T00:00 More overdue tasks", "14T00:00 one"]
         self.assertEqual((await self.in_grid("view=day"))[3:], last)
 
+    async def test_many_tasks_of_a_day_leave_room_for_its_hours(self):
+        for name in "abcdef":
+            await self.task("DUE;VALUE=DATE:20231115", name=name)
+        self.assertEqual((await self.in_grid("view=week"))[3:], ["15T00:00 More tasks"])
+
     async def test_the_search_finds_open_tasks_first_also_among_many_events(self):
         await self.task("DESCRIPTION:Budget", "STATUS:COMPLETED", name="done")
         await self.task("DESCRIPTION:Budget")
