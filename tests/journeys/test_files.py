@@ -136,7 +136,7 @@ class FilesJourney(FilesCase):
             "button", name="Delete forever"
         ).click()
         expect(dialog.get_by_text("its earlier versions are kept here")).to_be_visible()
-        dialog.get_by_role("button", name="Close").click()
+        dialog.get_by_title("Close").click()
         self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"second!"))
         page.get_by_role("link", name="Storage").click()
         expect(page.get_by_text("7 B used")).to_be_visible()

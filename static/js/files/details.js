@@ -7,16 +7,23 @@ import { keysOf, noteChange } from "./unanswered.js";
 
 const dialog = document.querySelector('dialog[data-dialog="details"]');
 const place = dialog.querySelector("[data-details]");
+const notice = dialog.querySelector(".notice");
 
 const load = async (url, options) => (await loadPage(url, options)).getElementById("details");
 
 /** Show the page `url` in the dialog. */
 export async function showDetails(url) {
   place.replaceChildren(await load(url));
+  notice.toggleAttribute("data-notice", true);
   dialog.showModal();
 }
 
-dialog.addEventListener("close", () => dialog.querySelector("[data-notice]:not(:empty)") && hideNotice());
+dialog.addEventListener("close", () => {
+  if (notice.hasChildNodes()) {
+    hideNotice();
+  }
+  notice.toggleAttribute("data-notice", dialog.open);
+});
 
 dialog.addEventListener("submit", async (event) => {
   const { target: form, submitter } = event;

@@ -2,7 +2,7 @@
 //
 // A folder is { id, name, page }, and each entry of the browser's history has the path to its folder as `crumbs`.
 
-import { getJson } from "../core/http.js";
+import { cloudName, getJson } from "../core/http.js";
 import { isPlainClick, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
 
 const folderOf = (element, page) => ({ id: element.dataset.id, name: element.querySelector("bdi").textContent, page });
@@ -149,7 +149,7 @@ export class Folders extends EventTarget {
 
   #showPath(crumbs) {
     this.#crumbs = crumbs;
-    document.title = `${this.current.name} · PennCloud`;
+    document.title = `${this.current.name} · ${cloudName}`;
     this.#path.replaceChildren(...crumbs.map(({ id, name, page }) => {
       const item = document.createElement("li");
       const place = document.createElement(id === this.current.id ? "h1" : "a");

@@ -6,7 +6,7 @@
 import "../viewer/markdown-view.js";
 import { Drafts } from "../core/drafts.js";
 import { shortcutKey, tr } from "../core/i18n.js";
-import { postJson, userName } from "../core/http.js";
+import { cloudName, postJson, userName } from "../core/http.js";
 
 const root = document.querySelector("[data-note]");
 const area = root.querySelector("textarea");
@@ -104,7 +104,7 @@ function continueWith({ outcome, name, etag, edit: url, original }) {
   Object.assign(file, { name, etag });
   find("restored").hidden = true;
   find("name").textContent = name;
-  document.title = `${name} · PennCloud`;
+  document.title = `${name} · ${cloudName}`;
   history.replaceState(null, "", `${url}&plain=1`);
   if (outcome === "conflict") {
     find("conflict").querySelector("a").href = original;

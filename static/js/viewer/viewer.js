@@ -3,6 +3,7 @@
 // Links with `data-preview` lead to the page of a file (web/files/templates/preview.html). Here, that page is fetched and put into a
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
+import { cloudName } from "../core/http.js";
 import { isComposing, shortcutKey, tr } from "../core/i18n.js";
 import { whenAnswered } from "../files/unanswered.js";
 import "./markdown-view.js";
@@ -80,7 +81,7 @@ async function show(url) {
   const focused = document.activeElement?.getAttributeNames().find((name) => /^data-viewer-(?!version$)/.test(name));
   forgetNotice();
   container.replaceChildren(document.importNode(viewer, true));
-  document.title = `${viewer.dataset.title} · PennCloud`;
+  document.title = `${viewer.dataset.title} · ${cloudName}`;
   showContent();
   (container.querySelector(`[${focused ?? "data-viewer-stage"}]:not([hidden])`) ?? find("stage")).focus();
 }
