@@ -106,7 +106,7 @@ export class Editor extends Squire {
 
   /** @param {File} file */
   insertImageFile(file) {
-    this.insertHTML(`<img src="${this.#addImage(file)}" alt="" style="max-width: 100%">`);
+    this.insertElement(this.parse(`<img src="${this.#addImage(file)}" alt="" style="max-width: 100%">`).firstChild);
   }
 
   /** Return those of `images` that are in the text. */

@@ -16,6 +16,10 @@ async function save(form, html) {
   try {
     await afterActions(() => request(form.action, { method: "POST", body, isRepeatable: true }));
     form.querySelector("[name=delete]")?.removeAttribute("hidden");
+    if (!body.get("address")) {
+      // Forms that are opened later begin with the new main signature.
+      findAll("form.signature textarea").forEach((area) => (area.dataset.html = html));
+    }
     showNotice(tr("Signature saved."));
   } catch (error) {
     Object.assign(problem, { textContent: /** @type {Error} */ (error).message, hidden: false });
