@@ -23,7 +23,7 @@ class MailListJourney(MailCase):
         expect(self.line(page, "Two")).to_be_visible()
 
         page.goto(self.origin(ute) + "/mail/settings")
-        page.get_by_role("button", name="Turn off").first.click()
+        page.get_by_role("switch", name="Show the reading pane").click()
         page.goto(self.origin(ute) + "/mail")
         self.line(page, "Two").click()
         expect(page.get_by_role("heading", name="Two")).to_be_visible()
