@@ -222,6 +222,7 @@ class ComposePages(MessagePages):
             images=[each for each in attachments if each.content_id in images],
             problem=problem,
             problem_status=422,
+            is_form=True,
             is_inline=is_inline,
             is_locked=draft.kind == "reply" and not is_unlocked,
             senders=senders,

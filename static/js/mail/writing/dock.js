@@ -107,7 +107,6 @@ class DockedWindow {
 class Dock {
   /** @type {Set<DockedWindow>} */
   windows = new Set();
-  #element = copyOf("#dock");
 
   start() {
     stored.read()?.forEach((state) => this.#add(state));
@@ -136,7 +135,7 @@ class Dock {
   update() {
     this.windows.forEach((each) => each.render());
     if (!this.windows.size) {
-      this.#element.remove();
+      document.querySelector(".dock")?.remove();
     }
     stored.save("", [...this.windows].map(({ frame, size, subject }) => ({ source: frame.source, size, subject })));
     // A window that fills the screen has an entry in the history, so that Back leads to the page behind it.
@@ -155,10 +154,10 @@ class Dock {
   #add(state) {
     const added = new DockedWindow(this, state);
     if (!this.windows.size) {
-      find("main").after(this.#element);
+      find("main").after(copyOf("#dock"));
     }
     this.windows.add(added);
-    this.#element.append(added.element);
+    find(".dock").append(added.element);
     return added;
   }
 }
