@@ -43,7 +43,10 @@ AREAS: Final = {
     ],
     "mail": [
         *_pages("/mail", "inbox inbox/6 junk/1 trash @office search?q=the compose"),
-        *_pages("/mail", "settings settings/filter"),
+        *_pages("/mail", "settings settings/filter starred label-research"),
+        *_pages(
+            "/mail", "settings?section=labels settings?section=filters settings?section=vacation"
+        ),
         Stop("/mail/compose", clicks=("#attach-from-cloud",), opened=".picker[open] li"),
         Stop("/mail/inbox/7", clicks=(".tools [data-snooze]",)),
     ],
