@@ -72,7 +72,7 @@ AREAS: Final = {
     "chat": [
         *_pages(
             "/chat",
-            "c/general c/general/details channels direct new list threads saved c/general/webhooks",
+            "c/general c/general/details channels direct new list threads saved status c/general/webhooks",
         ),
         Stop("/chat/c/general", clicks=('[data-tool="emoji"]',), opened=".emoji-list button"),
         Stop(
