@@ -63,11 +63,11 @@ test("an outbox does not delete what another tab has added meanwhile", async (t)
 test("an upload is repeated a limited number of times, and not after a refusal", async (t) => {
   const tab = await pageWith(t);
   const { persisting, upload } = await tab.import("js/core/upload.js");
-  for (const [status, expected] of [[503, 3], [507, 1]]) {
+  for (const [status, message, expected] of [[0, "The connection was lost.", 3], [404, "There is no page at this address.", 1]]) {
     let count = 0;
-    const end = tab.route(/\/target$/, () => Response.json({ error: `Attempt ${++count}` }, { status }));
-    const sending = persisting(() => upload("/target", new tab.window.Blob(["x"])), { pausesS: [0, 0] });
-    await assert.rejects(sending, { status, message: `Attempt ${expected}` });
-    end();
+    tab.user.isOnline = status !== 0;
+    const sending = persisting(() => upload(`/missing/${++count}`, new tab.window.Blob(["x"])), { pausesS: [0, 0] });
+    await assert.rejects(sending, { status, message });
+    assert.equal(count, expected);
   }
 });
