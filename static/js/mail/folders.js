@@ -1,7 +1,7 @@
 // Creates, renames, nests and deletes folders in the sidebar. As in mail apps, a deleted folder first goes to the trash.
 
 import { tr } from "../core/i18n.js";
-import { act } from "../core/notice.js";
+import { act, hideNotice } from "../core/notice.js";
 import { isDeleted, isWithin, parentsFor, placeOf } from "./organizing.js";
 import { all, get, on } from "./page.js";
 import { addMenu, ask, fill, leaveRows, onChoice, rowOf, save, sidebar } from "./sidebar.js";
@@ -41,6 +41,7 @@ function deleteForever(folder) {
   ask("folder-deletion", tr("Delete the folder “{name}”?", { name: folder.name }), async () => {
     const rows = rowsWithin(folder);
     leaveRows(rows);
+    hideNotice(); // It may offer to bring the folder back.
     // A folder stays as long as it contains others.
     for (const { id } of rows.map(folderIn).reverse()) {
       await save("folders", { id, delete: "yes", confirmed: "yes" });

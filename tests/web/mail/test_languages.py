@@ -72,7 +72,7 @@ class PageTests(MailCase):
         for name in ("Gesendet", "Gesendet/Alt"):
             await self.frontend.context.cloud.mail.mailbox("bob").folder_list.create(name)
         page = await self.page("/mail", "de")
-        for label in ("Gesendet", "Gesendet (eigener)", "Gesendet (eigener)/Alt"):
+        for label in ("Gesendet", "Gesendet (eigener)", "Gesendet (eigener)/</span>Alt"):
             self.assertIn(f">{label}<", page)
         self.assertNotIn("own folder", await self.page("/mail", "en"))
         self.assertIn('value="Gesendet/Alt"', await self.page("/mail/settings", "de"))
