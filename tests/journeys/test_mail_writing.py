@@ -6,9 +6,10 @@ import re
 
 from playwright.sync_api import Locator, Page, expect
 
-from tests.journeys.browser import PHONE, Visitor, wait_for
+from tests.journeys.browser import PHONE, Visitor, paste, wait_for
 from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
+from tests.journeys.test_chat_navigation import Held
 
 _PASTE_IMAGE = """async (editor) => {
   const canvas = document.createElement("canvas");
@@ -84,6 +85,69 @@ class WritingJourney(Journey):
         expect(self.editor(page).locator("p", has_text="2. Spin")).to_have_css(
             "margin-left", "24px"
         )
+        self.check_formats_after_enter(frida)
+        self.check_pasted_structure(frida)
+
+    def check_formats_after_enter(self, visitor: Visitor) -> None:
+        page, editor = visitor.page, self.editor(visitor.page)
+        self.compose(visitor, "", "")
+        for tag, enter in (("b", "Enter"), ("i", "Shift+Enter"), ("u", "Enter")):
+            switch = f"Control+{tag}"
+            for key in (switch, enter, "y", enter, "y", switch, enter, "n"):
+                editor.press(key)
+            self.assertRegex("".join(editor.locator(tag).all_text_contents()), r"^\W*y\W*y\W*$")
+        for size, text in (("Huge", "big"), ("Normal", "\nusual")):
+            page.get_by_label("Text size").select_option(size)
+            page.keyboard.type(text)
+        expect(editor.get_by_text("usual")).to_have_css("font-size", "15px")
+
+    def check_pasted_structure(self, visitor: Visitor) -> None:
+        editor = self.editor(visitor.page)
+        self.compose(visitor, "", "")
+        editor.press_sequentially("See:!")
+        editor.press("ArrowLeft")
+        paste(editor, {"text/html": "<h2>Plan</h2><ul><li>Thaw</li></ul>"})
+        expect(editor.locator("> *")).to_have_text(["See:", "Plan", "Thaw", "!"])
+        expect(editor.get_by_role("heading")).to_have_css("font-size", "22.5px")
+        paste(editor, {"text/html": "<blockquote>Cold</blockquote>"})
+        expect(editor.locator("> *")).to_have_text(["See:", "Plan", "Thaw", "Cold", "!"])
+        expect(editor.locator("li, blockquote")).to_have_text(["Thaw", "Cold"])
+
+    def test_window_stays_while_the_user_goes_elsewhere(self) -> None:
+        """Keys after “Compose” are no shortcuts. The message has its signature, and sending can be undone."""
+        dora = self.new_user("docked")
+        page, form = dora.page, dora.page.frame_locator(".docked iframe")
+        editor = form.get_by_role("textbox", name="Message")
+        page.goto(self.origin(dora) + "/mail/settings#signature")
+        page.locator(".editor").press("Control+b")
+        page.keyboard.type("Dora")
+        page.locator("form.signature").get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Signature saved.")).to_be_visible()
+        page.goto(self.origin(dora) + "/mail")
+        loading = Held(page, "/compose\\?")
+        for text in ("cdocked", "Too soon"):
+            page.keyboard.type(text)
+            page.keyboard.press("Tab")
+        page.keyboard.type("See")
+        loading.release()
+        expect(form.get_by_label("Subject")).to_have_value("Too soon")
+        page.keyboard.type(" you")
+        page.keyboard.press("Escape")
+        expect(editor).not_to_be_visible()
+        page.get_by_role("link", name="Sent").click()
+        page.reload()
+        page.get_by_role("button", name="Too soon").click()
+        expect(editor).to_have_text("See youDora")
+        self.check_page(dora)
+        editor.press("Control+Enter")
+        expect(page.get_by_text("Message sent.")).to_be_visible()
+        page.keyboard.press("z")
+        expect(editor.locator("b")).to_have_text("Dora")
+        form.get_by_label("Subject").fill("Later")
+        page.get_by_role("button", name="Save and close").click()
+        expect(page.locator(".docked")).to_have_count(0)
+        page.get_by_role("link", name="Drafts").click()
+        expect(page.locator(".message-list .subject")).to_have_text(["Later"])
 
     def check_formatting(self, text: Locator) -> None:
         for tag, content in (("b", "Bold"), ("i", "Italic"), ("u", "Underlined")):

@@ -145,6 +145,9 @@ export class Editor extends Squire {
     const size = () => /** @type {HTMLElement} */ (around(this.getSelection().startContainer, ".size"))?.style.fontSize ?? "";
     const [wanted, wantedSize] = [INLINE_TAGS.filter((tag) => this.hasFormat(tag)), size()];
     super.splitBlock(isLineBreak, range);
+    if (isLineBreak && !this.hasFormat("PRE")) {
+      this.#anchorCursor();
+    }
     // Without steps of their own, one Undo takes back the line and nothing else.
     this.saveUndoState = () => {};
     for (const tag of INLINE_TAGS.filter((each) => wanted.includes(each) !== this.hasFormat(each))) {
@@ -155,6 +158,19 @@ export class Editor extends Squire {
     }
     this.saveUndoState = super.saveUndoState;
     return this;
+  }
+
+  /** After a <br>, browsers keep the cursor in its formats only within text, and show an empty line only before another <br>. */
+  #anchorCursor() {
+    const [range, anchor] = [this.getSelection(), new Text("\u200b")];
+    range.insertNode(anchor);
+    range.setStart(anchor, 1);
+    range.collapse(true);
+    const line = around(anchor, LINE);
+    if (line?.lastChild?.nodeName !== "BR" && !anchor.nextElementSibling) {
+      line?.append(document.createElement("br"));
+    }
+    this.setSelection(range);
   }
 
   /**

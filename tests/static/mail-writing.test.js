@@ -1,0 +1,90 @@
+// The logic of writing mail: when drafts are saved, foreign HTML, and the exchange of signatures.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import createPurifier from "dompurify";
+import { JSDOM } from "jsdom";
+import { Autosave, delayMs } from "../../static/js/mail/writing/autosave.js";
+import { linkTo, parseForeign } from "../../static/js/mail/writing/foreign-html.js";
+import { swapInEditor, swapInText } from "../../static/js/mail/writing/signature.js";
+
+const { window } = new JSDOM();
+const purifier = createPurifier(window);
+const parse = (html) => parseForeign(html, purifier);
+
+function rootOf(html) {
+  const root = window.document.createElement("div");
+  root.append(parse(html));
+  return root;
+}
+
+test("steady typing delays a save by ten seconds at most, and large files by more", () => {
+  assert.deepEqual([delayMs(0, 0), delayMs(9500, 0), delayMs(20_000, 0), delayMs(0, 20e6)], [2000, 500, 0, 12_000]);
+});
+
+test("a change during a save is sent after it", async () => {
+  const log = [];
+  const autosave = new Autosave(async () => {
+    log.push("begin");
+    await null;
+    log.push("end");
+  }, assert.fail);
+  autosave.change();
+  autosave.save();
+  autosave.change();
+  await autosave.save();
+  assert.deepEqual([log, autosave.isSaved], [["begin", "end", "begin", "end"], true]);
+});
+
+test("a draft stays unsaved after a failure, and wins against one from a fast clock", async () => {
+  const future = Date.now() + 1e6;
+  const answers = [assert.fail, () => future, () => {}];
+  const autosave = new Autosave(async () => answers.shift()(), assert.fail);
+  autosave.change();
+  await assert.rejects(autosave.save());
+  assert.deepEqual([autosave.isSaved, autosave.hasFailed], [false, true]);
+  await autosave.save();
+  assert.deepEqual([autosave.isSaved, autosave.hasFailed, autosave.changedMs, answers], [true, false, future, []]);
+});
+
+test("foreign HTML runs and loads nothing, and Google Docs makes nothing bold", () => {
+  const root = rootOf('<b style="font-weight:normal"><h1 onclick="a()">A</h1><img src="https://x.org/a"><script>a()</script></b>');
+  assert.equal(root.innerHTML, '<h1>A</h1><img data-src="https://x.org/a">');
+});
+
+test("the paragraphs of Word's lists become lists", () => {
+  const item = (level, sign, text) => `<p style="mso-list:l0 level${level} lfo1"><span style="mso-list:Ignore">${sign}&nbsp;</span>${text}</p>`;
+  const root = rootOf(`${item(1, "3.", "a")}${item(2, "o", "b")}${item(1, "4.", "c")}<p>d</p>${item(2, "·", "e")}${item(2, "·", "f")}`);
+  assert.equal(
+    root.innerHTML.replaceAll(' dir="auto"', ""),
+    '<ol start="3"><li>a</li><ul><li>b</li></ul><li>c</li></ol><p>d</p><ul><li>e</li><li>f</li></ul>',
+  );
+});
+
+test("a typed address gets a harmless scheme", () => {
+  assert.deepEqual(["x.org", "a@x.org", "tel:1", "javascript:a"].map(linkTo), ["https://x.org", "mailto:a@x.org", "tel:1", "https://javascript:a"]);
+});
+
+// Message, old signature, new signature, result. Lines are separated by "|".
+const SWAPS = {
+  "between the text and a postscript": ["Hi||Ada||Lab|PS", "Ada||Lab", "Sales", "Hi||Sales|PS"],
+  "not the same word further up": ["Ada|wrote||Ada", "Ada", "Sales", "Ada|wrote||Sales"],
+  "for none": ["Hi||Ada", "Ada", "", "Hi|"],
+  "where there was none": ["Hi", "", "Sales", "Hi||Sales"],
+  "below the place for the text": ["", "", "Sales", "||Sales"],
+  "not one that was edited": ["Hi||Ada, in a hurry", "Ada", "Sales", null],
+};
+const asText = (lines) => lines && lines.replaceAll("|", "\n");
+const asHtml = (lines) => lines.split("|").map((line) => `<div>${line || "<br>"}</div>`).join("");
+
+for (const [name, [message, old, next, result]] of Object.entries(SWAPS)) {
+  test(`a signature is exchanged: ${name}`, () => {
+    for (const quote of ["", "\nKim wrote:\n> Ada", "\n---------- Forwarded message ----------\nAda"]) {
+      assert.equal(swapInText(asText(message) + quote, asText(old), asText(next)), result && asText(result) + quote);
+    }
+    const quote = `<div class="gmail_quote">${asHtml("Ada")}</div>`;
+    const root = rootOf(asHtml(message) + quote);
+    assert.equal(swapInEditor(root, parse(old && asHtml(old)), parse(next && asHtml(next))), result !== null);
+    assert.equal(root.innerHTML, asHtml(result ?? message) + quote);
+  });
+}
