@@ -178,7 +178,8 @@ class CloudSettings:
     ) -> None:
         """Without a `logo`, the present one stays. An empty one removes it. Raises BadAppearance."""
         slot = await self._row.read(_APPEARANCE)
-        logo_id, operations = slot.value_or(STANDARD).logo_id, [slot.if_unchanged()]
+        logo_id = slot.value_or(STANDARD).logo_id
+        operations: list[SubOperation] = [slot.if_unchanged()]
         if logo is not None:
             logo_id = hashlib.sha256(logo["logo.png"]).hexdigest()[:16] if logo else ""
             operations.append(_LOGO.put(logo))

@@ -5,7 +5,7 @@
 import "../app/app.js";
 import { tr } from "./i18n.js";
 import { reportActivity } from "./activity.js";
-import "./date-fields.js";
+import "./fields.js";
 import "./dialogs.js";
 import "./drawer.js";
 import { onConnection } from "./events.js";

@@ -1,16 +1,18 @@
-// Fields for dates and times show their value in words of the user's region until they get the focus. They remain the browser's own,
-// with its keys and its picker.
+// Fields for dates, times and files show their value in the user's language. They remain the browser's own, with its keys and pickers.
 
 import { region, tr } from "./i18n.js";
 
-const FIELDS = "input:is([type='date'], [type='time'], [type='datetime-local'])";
+const FIELDS = "input:is([type='date'], [type='time'], [type='datetime-local'], [type='file'])";
 const VALUE = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, "value"));
 
 /** @param {HTMLInputElement} field */
-function textOf({ type, value }) {
+function textOf({ type, value, files, ariaLabel }) {
+  if (type === "file") {
+    return [...(files ?? [])].map(({ name }) => name).join(", ") || tr("Choose a file…");
+  }
   const time = new Date({ date: `${value}T00:00Z`, time: `2000-01-01T${value}Z` }[type] ?? `${value}Z`);
   if (Number.isNaN(time.getTime())) {
-    return value || tr("Choose…");
+    return value || ariaLabel || tr("Choose…");
   }
   return time.toLocaleString(region, { timeZone: "UTC", ...(type !== "time" && { dateStyle: "medium" }), ...(type !== "date" && { timeStyle: "short" }) });
 }
