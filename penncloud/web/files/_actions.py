@@ -96,6 +96,7 @@ class Actions(FilePages):
             return self._context.page(
                 request,
                 "files/moved.html",
+                path="/files",
                 ended=ended,
                 problem=" ".join(translate(sentence(error)) for _, error in result.failed[:20]),
                 problem_status=409,
@@ -155,6 +156,7 @@ class Actions(FilePages):
         return self._context.page(
             request,
             "files/selection.html",
+            path="/files",
             action=action,
             folder=folder,
             crumbs=breadcrumbs(folder),

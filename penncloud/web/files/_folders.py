@@ -132,7 +132,8 @@ class FolderPages(FilePages):
         [address] = await addresses_of(home.places, [found])
         file = describe(found, folder, stored_by=address.owner)
         # Programs get the viewer, whose page has the text.
-        if file["is_document"] and request.wants_page and request.query.text("open", ""):
+        is_browser = "text/html" in (request.getHeader("accept") or "")
+        if file["is_document"] and is_browser and request.query.text("open", ""):
             with suppress(FilesError):  # The viewer also takes what is too long, or no text.
                 return await user_editor(self._context, request, address, None)
         preview = await requested_preview(

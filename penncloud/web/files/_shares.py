@@ -155,6 +155,7 @@ class ShareDialog(FilePages):
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
+            path="/files",
             entry=entry,
             is_text=_is_text(entry),
             folder_url=url_of(folder.names),

@@ -48,7 +48,7 @@ class SearchCase(TeamCase):
         """Let the job run, and return the paths of the results."""
         await self.wait()
         results = (await self.search(user, text)).results
-        return [each.url.removeprefix("/files/").removesuffix("?preview=1") for each in results]
+        return [each.url.removeprefix("/files/").partition("?")[0] for each in results]
 
     async def is_in_index(self, owner, word):
         index = self.cloud.files.words(owner).index

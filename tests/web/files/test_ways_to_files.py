@@ -73,7 +73,8 @@ class DocumentTests(AddressCase):
         await self.dav("ann", 201, "MOVE", "work/plans/may.txt", to="work/may.md")
         self.assertEqual(await self.shown("ann", f"/f/{self.key}"), ["document"])
         self.assertEqual(await self.shown("sam", f"/f/{self.key}"), [])
-        self.assertIn("a picnic", await self.words("ann", "/files/work/may.md?open=1"))
+        for_program = await (await self.pages("ann")).get("/files/work/may.md?open=1", accept="*/*")
+        self.assertIn("a picnic", for_program.text)
         for url in (self.page, f"/f/{self.key}?preview=1", "/files/work/may.md?preview=1"):
             self.assertEqual(await self.shown("ann", url), ["viewer"])
 
