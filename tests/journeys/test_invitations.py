@@ -39,8 +39,8 @@ class InvitationJourney(Journey):
         self.check_page(visitor)
 
         page.goto(self.origin(visitor) + "/calendar/rooms")
-        page.get_by_role("button", name="Show its bookings").click()
-        expect(page.get_by_role("button", name="Remove from my calendars")).to_be_visible()
+        page.get_by_role("switch", name="Show its bookings").click()
+        expect(page.get_by_role("switch", name="Show its bookings")).to_be_checked()
         self.check_page(visitor)
 
     def test_paste_the_most_attendees_with_their_names(self):

@@ -2,7 +2,7 @@
 // that are shown.
 
 import { subscribe } from "../core/events.js";
-import { postForm } from "../core/http.js";
+import { cloudName, postForm } from "../core/http.js";
 import { isComposing, shortcutKey, tr, trc } from "../core/i18n.js";
 import { onContextMenu } from "../core/menu.js";
 import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
@@ -56,7 +56,7 @@ function rangeOf({ view, date }) {
 
 function setTitle(text) {
   byId("period").textContent = text;
-  document.title = `${text} · ${tr("Calendar")} · PennCloud`;
+  document.title = `${text} · ${tr("Calendar")} · ${cloudName}`;
 }
 
 const isGone = (url) => expected.get(url) === null || expected.get(url.split("/", 3).join("/"))?.isShown === false;

@@ -66,11 +66,12 @@ function correctRoles(root) {
   root.querySelectorAll('.ec:is([role="table"], [role="list"])').forEach((part) => part.removeAttribute("role"));
   // An <article> cannot be a button. Its listeners also get the clicks and keys of its body.
   for (const event of root.querySelectorAll('article.ec-event:not([role="none"])')) {
-    if (event.role === "button" && !event.matches(".unsaved")) {
-      Object.assign(event.querySelector(".ec-event-body"), { role: "button", tabIndex: 0 });
-    }
     event.role = "none";
     event.removeAttribute("tabindex");
+  }
+  // The library replaces a body when its event becomes draggable.
+  for (const body of root.querySelectorAll(".ec-event:not(.unsaved, .ec-preview) > .ec-event-body:not([role])")) {
+    Object.assign(body, { role: "button", tabIndex: 0 });
   }
   root.querySelector(".ec-time-grid .ec-main:not([tabindex])")?.setAttribute("tabindex", "0");
 }

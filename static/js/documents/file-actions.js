@@ -1,6 +1,6 @@
 // What a user can do with the file of a document: share it, copy its link, and rename it.
 
-import { postJson } from "../core/http.js";
+import { cloudName, postJson } from "../core/http.js";
 import { afterActions, showNotice } from "../core/notice.js";
 import { copyLink } from "../files/copy-link.js";
 import { root } from "./place.js";
@@ -8,9 +8,8 @@ import { nameFor, titleOf } from "./titles.js";
 
 /** @param {string} name */
 export function showName(name) {
-  const heading = root.querySelector("h1 bdi");
-  document.title = titleOf(name) + document.title.slice(document.title.lastIndexOf(" · "));
-  heading.textContent = titleOf(name);
+  document.title = `${titleOf(name)} · ${cloudName}`;
+  root.querySelector("h1 bdi").textContent = titleOf(name);
   root.dataset.name = name;
 }
 

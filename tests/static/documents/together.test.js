@@ -312,7 +312,7 @@ test("a person is mentioned by a choice or by the username, also ahead of the se
 });
 
 test("the title has no ending, and renaming keeps that of the file", async (t) => {
-  const [ann] = await openTogether(t, "one", "rena");
+  const [ann] = await openTogether(t, "one", "titus");
   await ann.user.call("PUT", "/dav/Taken.md", "two");
   await ann.shows("h1", ["Plan"]);
   await ann.click(await ann.find("h1 bdi"));

@@ -87,7 +87,7 @@ class PageTests(CommentCase):
         self.do(self.cloud.accounts.create("kim", PASSWORD))
         for name, members in (("ours", ["ann", "eve"]), ("theirs", ["kim"])):
             self.do(self.cloud.groups.create(name, members=members))
-            self.do(self.shares.share(self.file, name, can_edit=False))
+            self.do(self.shares.share(self.file, name, can_edit=False, is_group=True))
         for user, expected in (("ann", ["bob", "eve"]), ("bob", ["ann"])):
             options = self.ask(user, "/people", "q=@").text
             self.assertEqual(re.findall('data-value="@(.*?)"', options), expected)
