@@ -119,7 +119,9 @@ class MailListJourney(MailCase):
         page.set_viewport_size({"width": 360, "height": PHONE[1]})
         self.open(ilona, "Two")
         header = page.locator("#message header")
-        boxes = [header.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "Forward")]
+        boxes = [
+            header.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "Forward")
+        ]
         self.assertLess(abs((boxes[0] or {"y": 0})["y"] - (boxes[1] or {"y": 9})["y"]), 9, boxes)
         text = page.get_by_role("region", name="Text of the message")
         self.assertLess(text.evaluate("it => it.getBoundingClientRect().top"), 740 // 3)

@@ -39,6 +39,8 @@ AREAS: Final = {
         Stop("/"),
         *_pages("", "search?q=Thursday notifications notifications/settings account"),
         *_pages("/account", "profile groups groups/lab mail-apps calendar-apps file-apps phone"),
+        *(Stop(f"/account?section={name}") for name in ("security", "apps", "devices")),
+        Stop("/notifications/settings?section=kinds"),
         *_pages("/account", "old-mail push tokens two-factor"),
     ],
     "mail": [
@@ -103,6 +105,7 @@ AREAS: Final = {
         *_pages(
             "/admin", "servers servers/storage-1/stop add-machine history?range=3h users users/ada"
         ),
+        *_pages("/admin", "users/ada?section=access groups/lab?section=settings"),
         *_pages("/admin", "add-user import deletions groups groups/lab addresses rooms links"),
         *_pages("/admin", "mail-queue jobs dns backups settings appearance tablets cells audit"),
     ],
@@ -118,7 +121,8 @@ _LABELS: Final = """() => {
   window.layers = [...document.querySelectorAll(selector)];
   return layers.map((layer) => layer.textContent.trim()
     && (layer.matches("details") || !layer.checkVisibility())
-    && (layer.querySelector(".sidebar")?.ariaLabel || layer.id || layer.getAttribute("aria-labelledby") || layer.className));
+    && (layer.querySelector(".sidebar")?.ariaLabel || layer.id
+      || layer.getAttribute("aria-labelledby") || layer.className));
 }"""
 _TOGGLE: Final = """([index, isOpen]) => {
   const layer = layers[index];

@@ -12,6 +12,7 @@ from typing import Any, Final, cast
 import msgspec
 from jinja2 import Environment as Templates
 from jinja2 import FunctionLoader, StrictUndefined
+from jinja2.ext import Extension
 from markupsafe import Markup
 
 from penncloud.platform.cache import Cache, memoized
@@ -63,6 +64,14 @@ class _Templates(Templates):
         return super().make_globals(d) if d else self.globals
 
 
+class _ConstantIcons(Extension):
+    """Writes icons with a fixed name into a template when it is compiled, so they cost a page nothing."""
+
+    def preprocess(self, source: str, name: str | None, filename: str | None = None) -> str:
+        icon: Any = self.environment.globals.get("icon")
+        return re.sub(r'\{\{ icon\("([\w-]+)"\) \}\}', lambda call: str(icon(call[1])), source)
+
+
 def create_templates(static_url: Callable[[str], str]) -> Templates:
     """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`."""
     templates = _Templates(
@@ -72,7 +81,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         trim_blocks=True,
         lstrip_blocks=True,
         auto_reload=False,
-        extensions=[ConstantTexts],
+        extensions=[ConstantTexts, _ConstantIcons],
     )
     templates.filters.update(
         with_links=lambda text: Markup(linked_html(text)),
