@@ -6,7 +6,8 @@
 - `delivery`: the way of a received message, from top to bottom; forwarding
 - `junk`: the spam filter
 - `settings`: filters, forwarding addresses, signature and other choices of the owner
-- `mailbox`, `bulk_changes`: folders, messages and flags
+- `filter_runs`: applying a filter to existing mail
+- `mailbox`, `bulk_changes`, `label_deletion`: folders, messages, flags and labels
 - `sharing`: who may use a mailbox; the mailboxes of groups
 - `conversations`, `search`, `notifications`: grouping, finding and announcing messages
 - `sending`, `sending_limits`, `queue`: drafts, outgoing mail and vacation replies

@@ -13,11 +13,11 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Manage
 from penncloud.services.formats.addresses import parse_address_list
+from penncloud.services.mail.filter_runs import FilterRun, FilterRuns
 from penncloud.services.mail.mailbox.folders import NoSuchFolder
 from penncloud.services.mail.mailbox.mailbox import NoSuchEntry
 from penncloud.services.mail.message.list_fields import list_id
 from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
-from penncloud.services.mail.settings.filter_runs import FilterRun, FilterRuns
 from penncloud.services.mail.settings.filters import Field, Filter, Test
 from penncloud.services.mail.settings.mail_settings import (
     MAX_CONDITIONS,

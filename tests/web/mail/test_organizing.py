@@ -6,11 +6,11 @@ import re
 
 from attrs import evolve
 
+from penncloud.services.mail import filter_runs
 from penncloud.services.mail.leaving import MailTransfer
 from penncloud.services.mail.mailbox import labels, views
 from penncloud.services.mail.mailbox.cells import DELETED, FLAGGED, SEEN
 from penncloud.services.mail.mailbox.labels import LABELS
-from penncloud.services.mail.settings import filter_runs
 from penncloud.services.mail.settings.mail_settings import read_settings
 from tests.harness.costs import count_reads
 from tests.web.mail.test_mail import MailCase
