@@ -199,7 +199,7 @@ class MailJourney(MailCase):
         rita = self.new_user("rita")
         page, press = rita.page, rita.page.keyboard.press
         self.deliver("rita@penncloud", ["One", "Two", "Three"])
-        page.goto(self.origin(rita) + "/mail/settings")
+        page.goto(self.origin(rita) + "/mail/settings#folders")
         page.get_by_placeholder("New folder").fill("Projects")
         page.get_by_role("button", name="Create").click()
         expect(page.get_by_label("Name", exact=True)).to_have_value("Projects")

@@ -70,7 +70,7 @@ class MailLaterJourney(MailCase):
         self.check_page(visitor)
 
         page.get_by_role("button", name="Save sea.png to Files").click()
-        page.get_by_role("button", name="New folder").click()
+        page.get_by_role("dialog").get_by_role("button", name="New folder").click()
         page.keyboard.type("Trip\n")
         expect(page.get_by_role("button", name="Save here")).to_be_focused()
         page.keyboard.press("Enter")

@@ -3,6 +3,8 @@
 import random
 from collections import Counter, defaultdict
 
+from attrs import evolve
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
@@ -61,7 +63,8 @@ class ConversationsCase(TestCase):
             totals = Counter(each.entry.thread for name in counted for each in messages[name])
             threads = defaultdict(list)
             for each in sorted(messages[folder], key=lambda each: each.position, reverse=True):
-                threads[each.entry.thread].append(each)
+                listed = evolve(each, entry=replace(each.entry, former_places=()))
+                threads[each.entry.thread].append(listed)
             expected = [
                 (own[0], totals[thread], sum(e.unread for e in own), any(e.is_starred for e in own))
                 for thread, own in threads.items()

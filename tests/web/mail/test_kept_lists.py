@@ -43,7 +43,7 @@ class KeptListTests(MailCase):
         )
         await self.check(editor.change_flags("inbox", [2], lambda _: frozenset()), ", 2 unread")
         await self.check(self.add("holidays"), "holidays")
-        await self.check(self.box.folder_list.create("Invoices"), "Invoices</option>")
+        await self.check(self.box.folder_list.create("Invoices"), "Invoices</bdi></button>")
 
     async def test_change_that_another_server_has_grouped(self):
         async def change():

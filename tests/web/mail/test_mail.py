@@ -385,7 +385,7 @@ class MailTests(MailCase):
         folder = await mailbox.folder_list.create("Work")
         await self.write(self.alice, to="bob", subject="s", text="x")
         self.assertIn(
-            f'<option value="{folder.id}">Work</option>', (await self.bob.get("/mail")).text
+            f'name="other" value="{folder.id}" data-name="Work"', (await self.bob.get("/mail")).text
         )
         await self.change(self.bob, "/mail/inbox/1", "move", to="", other=folder.id)
         self.assertIn("s", (await self.bob.get(f"/mail/{folder.id}/1")).text)
