@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import wraps
@@ -17,11 +16,16 @@ from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.files.home.addresses import PREFIX, address_of, addresses_of, page_query
+from penncloud.services.files.home.addresses import (
+    DOCUMENT_QUERY,
+    PREFIX,
+    address_of,
+    addresses_of,
+    page_query,
+)
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.services.files.sharing import NotYours
-from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import (
     BadName,
     Changed,
@@ -73,6 +77,8 @@ _TEXTS: Final = frozenset(
 )
 # Images that browsers cannot decode, but the server can.
 _CONVERTED_IMAGES: Final = frozenset({"heic", "heif", "tiff"})
+_PHOTOS: Final = frozenset(f"image/{each}" for each in _IMAGES | _CONVERTED_IMAGES)
+_VIDEOS: Final = frozenset(each for each in _MEDIA if each.startswith("video/"))
 _ARCHIVES: Final = frozenset(
     {"zip", "gzip", "x-tar", "x-bzip2", "x-7z-compressed", "x-xz", "vnd.rar", "zstd"}
 )
@@ -143,9 +149,9 @@ def wants_hidden(request: WebRequest) -> bool:
 
 def is_gallery(entries: Sequence[Entry]) -> bool:
     """Return whether there are several photos, which with the videos are two thirds of the entries."""
-    kinds = Counter(viewer_kind(each.name) for each in entries if not each.is_folder)
-    photos = kinds["image"] + kinds["picture"]
-    return photos > 1 and 3 * (photos + kinds["video"]) >= 2 * len(entries)
+    types = [media_type(each.name) for each in entries if each.kind == "file"]
+    photos, videos = ([each for each in types if each in known] for known in (_PHOTOS, _VIDEOS))
+    return len(photos) > 1 and 3 * len(photos + videos) >= 2 * len(entries)
 
 
 def shows_tiles(request: WebRequest, *, in_gallery: bool) -> bool:
@@ -175,7 +181,8 @@ def describe(
     quoted, is_folder = quote(entry.name, safe=""), entry.is_folder
     folder_url, details_url = _addresses_in(entry.folder, names)
     url = url or folder_url + quoted
-    page = url + page_query(entry)
+    query = page_query(entry)
+    page = url + query
     key = stored_by and address_of(stored_by, entry.id).key
     return {
         "name": entry.name,
@@ -196,7 +203,7 @@ def describe(
         "details": details_url + quoted.replace("%20", "+"),
         "view": f"{url}?view=1" if not is_folder and inline_type(entry.name) else "",
         "preview": "" if is_folder else f"{url}?preview=1",
-        "is_document": not is_folder and is_markdown(entry.name),
+        "is_document": query == DOCUMENT_QUERY,
         "denied": ("move", "delete") if entry.is_own_team else ("move",) if entry.owner else (),
         "thumbnail": f"{url}?thumbnail={entry.blob.id}" if has_thumbnail(entry) else "",
         "picture": f"{url}?picture={entry.blob.id}",

@@ -33,6 +33,7 @@ _HEIRS: Final = HEIR_ROW.columns(
 )
 
 PREFIX: Final = "/f/"
+DOCUMENT_QUERY: Final = "?open=1"
 
 
 class Address(NamedTuple):
@@ -63,7 +64,7 @@ def page_query(entry: Entry) -> str:
     """Return what follows the path in the address of the page on which a file or folder opens."""
     if entry.is_folder:
         return ""
-    return "?open=1" if is_markdown(entry.name) else "?preview=1"
+    return DOCUMENT_QUERY if is_markdown(entry.name) else "?preview=1"
 
 
 async def addresses_of(places: Places, entries: Sequence[Entry]) -> Sequence[Address]:
