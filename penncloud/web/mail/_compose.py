@@ -79,7 +79,7 @@ class ComposePages(MessagePages):
             original = await self._messages.open(self._mailbox(request), folder_id, uid)
             draft.sender = await self._usable(request, subscribed_addresses(original, own), own)
         # A list server would read a signature after the given text as further commands.
-        return await self._page(request, draft, [], own=own, adds_signature=not draft.text)
+        return await self._form(request, draft, [], own=own, adds_signature=not draft.text)
 
     async def _usable(self, request: WebRequest, wanted: Sequence[str], own: Sequence[str]) -> str:
         """Return the first address from which the user can send, or "". `own` lacks those with a tag."""
@@ -175,9 +175,9 @@ class ComposePages(MessagePages):
             draft.sender = await self._usable(request, authors, own) or draft.sender
         draft.folder, draft.uid = folder_id, str(uid)
         is_new = how in ("reply", "reply-all", "forward")
-        return await self._page(request, draft, attachments, own=own, adds_signature=is_new)
+        return await self._form(request, draft, attachments, own=own, adds_signature=is_new)
 
-    async def _page(
+    async def _form(
         self,
         request: WebRequest,
         draft: Draft,
@@ -391,7 +391,7 @@ class ComposePages(MessagePages):
     ) -> bytes:
         if not request.wants_page:
             raise WebError(422, sentence(problem))
-        return await self._page(request, draft, stored, sentence(problem))
+        return await self._form(request, draft, stored, sentence(problem))
 
     async def _is_empty(self, request: WebRequest, message: OutgoingMessage) -> bool:
         """Return whether a draft contains at most the signature."""

@@ -119,7 +119,7 @@ class Dock {
         this.open(link.pathname + link.search);
       }
     });
-    addEventListener("popstate", () => this.#fillsScreen() && !history.state?.isWriting && this.#open()?.resize("minimized"));
+    addEventListener("popstate", () => this.#fillsScreen() && !history.state?.isWriting && this.minimize());
     // A page that the browser has kept may have older windows than the tab.
     addEventListener("pageshow", ({ persisted }) => persisted && (this.windows.size || stored.read()?.length) && location.reload());
   }
@@ -129,6 +129,10 @@ class Dock {
     const unused = [...this.windows].find(({ frame }) => frame.source === source && !frame.isChanged);
     (unused ?? this.#add({ source, size: "normal", subject: "" })).resize("normal");
     [...this.windows].slice(0, -MAX_WINDOWS).forEach((each) => each.close());
+  }
+
+  minimize() {
+    this.#open()?.resize("minimized");
   }
 
   /** Show and store the state of the windows. */

@@ -44,7 +44,8 @@ export class Replies {
 
   /** Show the form at `url` below the open conversation. @param {string} url */
   open(url) {
-    hideNotice(); // On a phone, it would cover "Send".
+    hideNotice(); // Both would cover the form.
+    dock.minimize();
     const old = this.#current();
     const { frame } = old?.url === url && !old.frame.isBroken ? old : this.#create(url);
     if (old && old.frame !== frame) {
