@@ -20,19 +20,8 @@ const exempt = `
   files/listing
   files/share
   files/thumbnails
-  files/transfers
   files/trash
   files/uploads
-  mail/changes
-  mail/compose
-  mail/drag
-  mail/editor
-  mail/list
-  mail/mail
-  mail/message-frame
-  mail/message-text
-  mail/reading-pane
-  mail/shortcuts
   viewer/pdf-pages
   viewer/viewer
 `;

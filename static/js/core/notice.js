@@ -6,6 +6,7 @@ import { isTyping } from "./navigation.js";
 
 // The page behind a modal dialog cannot be clicked.
 const place = () => document.querySelector("dialog[open] [data-notice]") ?? document.querySelector("#notices > [data-notice]");
+const UNDO_SHOWN_MS = 30_000;
 let undo = null;
 
 function createButton(label, action) {
@@ -25,6 +26,10 @@ function fill(...elements) {
   const close = createButton("×", hideNotice);
   close.setAttribute("aria-label", tr("Close"));
   place().replaceChildren(...elements, close);
+  // Other notices may tell of a problem, and stay.
+  if (undo) {
+    setTimeout(() => close.parentElement?.matches(":not(:hover, :focus-within)") && hideNotice(), UNDO_SHOWN_MS);
+  }
 }
 
 /** Show what the server has confirmed with the class `done`, if anything. z and Ctrl+Z click its button. */
