@@ -127,6 +127,9 @@ _LABELS: Final = """() => {
 _TOGGLE: Final = """([index, isOpen]) => {
   const layer = layers[index];
   if (!layer.isConnected) return;
+  // Scripts fill a menu for the row of its button.
+  const button = layer.matches(".menu") && document.querySelector(`[popovertarget="${layer.id}"]`);
+  if (isOpen && button) button.click();
   if (layer.popover) layer.togglePopover(isOpen);
   else if (layer.matches("details")) layer.open = isOpen;
   else if (isOpen) layer.showModal();
