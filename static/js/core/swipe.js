@@ -31,7 +31,10 @@ export function onSwipe(container, { selector, onMove = () => {}, onSwipe: finis
     }, options);
     // A second finger ends it, too.
     for (const type of /** @type {const} */ (["pointerup", "pointercancel", "pointerdown"])) {
-      addEventListener(type, ({ clientX }) => {
+      addEventListener(type, ({ clientX, pointerId }) => {
+        if (type === "pointercancel" && pointerId !== down.pointerId) {
+          return;
+        }
         following.abort();
         if (gesture === "swipe") {
           onMove(element, 0);
