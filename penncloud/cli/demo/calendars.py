@@ -89,4 +89,4 @@ async def _add_own_tasks(cloud: Cloud, user: str, midnight: datetime) -> None:
     due, reminder = today + timedelta(5), midnight + timedelta(days=4, hours=9)
     parent = await add(TaskFields("Submit the proposal", due=due, priority=HIGH, reminder=reminder))
     for title in ("Write the summary", "Collect the signatures"):
-        await add(TaskFields(title, parent=parent.uid))
+        await add(TaskFields(title, parent=parent))

@@ -12,6 +12,7 @@ from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.calendars.administration import CalendarAdministration
+from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
 from penncloud.services.calendars.birthdays import Birthdays
 from penncloud.services.calendars.calendars import (
     CLEANUP,
@@ -64,6 +65,7 @@ class CalendarsFeature(Feature):
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)
+        self.alarms = AlarmsOfOthers(common, self.calendars)
         self.tasks = Tasks(common)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
@@ -157,6 +159,7 @@ class CalendarsFeature(Feature):
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         if is_urgent:
             await self.calendars.collections.clean_up(key)
+            await self.alarms.clean_up(key, is_urgent=True)
         await self._purging.purge(key)
 
     async def further_purge_keys(self) -> Sequence[str]:
@@ -164,7 +167,8 @@ class CalendarsFeature(Feature):
 
     async def _clean_up(self, owner: str) -> float | None:
         await self._purging.request(owner)
-        return await self.calendars.clean_up(owner)
+        times = await self.alarms.clean_up(owner), await self.calendars.clean_up(owner)
+        return min((each for each in times if each is not None), default=None)
 
     async def repair_restored(self, row: bytes) -> None:
         await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])

@@ -46,13 +46,13 @@ def reminder_key(view: CalendarView[BusyTimes], name: str, digest: str) -> str:
     return key + name if len((key + name).encode()) <= _MAX_KEY_BYTES else key
 
 
-def assignment_keys(view: CalendarView[BusyTimes], name: str) -> tuple[str, str]:
-    """Return the key for the assignment that a view has just stored, and the prefix of all of that task.
+def assignment_keys(view: CalendarView[BusyTimes], name: str, token: str) -> tuple[str, str]:
+    """Return the key for one assignment of a task, and the prefix of all of that task.
 
     They have the form of a reminder's, for which version 0.5 checks the right, too.
     """
     task = _digest(ASSIGNED.name, name)
-    key = reminder_key(view, name, f"{task}-{view.collection.sequence}")
+    key = reminder_key(view, name, f"{task}-{token}")
     return key, reminder_key(view, "", task).removesuffix("/")
 
 

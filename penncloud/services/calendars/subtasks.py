@@ -12,6 +12,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit
+from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
 from penncloud.services.calendars.ical.todo_details import parent_of
 from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, BadTask, Task, Tasks
 from penncloud.services.calendars.time_index import child_names
@@ -51,12 +52,14 @@ async def tick_with_subtasks(tasks: Tasks, task: Task, key: str) -> list[Step]:
     return steps
 
 
-async def delete_with_subtasks(task: Task) -> list[Step]:
+async def delete_with_subtasks(alarms: AlarmsOfOthers, task: Task) -> list[Step]:
     view = task.view.require(Edit)
-    return await _delete(view, [each.item for each in (task, *await subtasks_of(task))])
+    return await _delete(alarms, view, [each.item for each in (task, *await subtasks_of(task))])
 
 
-async def move_with_subtasks(task: Task, earlier: Item, to: CalendarView[BusyTimes]) -> list[Step]:
+async def move_with_subtasks(
+    alarms: AlarmsOfOthers, task: Task, earlier: Item, to: CalendarView[BusyTimes]
+) -> list[Step]:
     """`earlier` is the version of the task that the steps restore."""
     source, target = task.view.require(Edit), to.require(Edit)
     items, steps = [each.item for each in (task, *await subtasks_of(task))], []
@@ -67,13 +70,16 @@ async def move_with_subtasks(task: Task, earlier: Item, to: CalendarView[BusyTim
         if copies.get(item.name, item).content.calendar != item.content.calendar:
             raise BadTask(tr("the other list has another version of this task"))
     for item in items:
-        copy = copies.get(item.name) or await target.put(item.name, item.content, "")
+        copy = copies.get(item.name) or await alarms.copy(source, item, target)
         steps.append(Step(target.key, copy.name, copy.etag, b""))
-    _, *restoring = await _delete(source, items)
+    _, *restoring = await _delete(alarms, source, items)
     return [Step(source.key, earlier.name, "", earlier.data), *restoring, *steps]
 
 
-async def _delete(view: CalendarView[Edit], items: list[Item]) -> list[Step]:
+async def _delete(
+    alarms: AlarmsOfOthers, view: CalendarView[Edit], items: list[Item]
+) -> list[Step]:
+    await alarms.keep(view, items)
     for item in reversed(items):
         await view.delete(item.name, item.etag)
     return [Step(view.key, item.name, "", item.data) for item in items]

@@ -34,6 +34,7 @@ from penncloud.services.calendars.ical.times import (
 )
 from penncloud.services.calendars.ical.todo_details import set_assignee, set_reminder
 from penncloud.services.calendars.legacy import with_short_months
+from penncloud.services.calendars.scheduling.assignments import tell_assignees
 from penncloud.services.calendars.view import (
     BusyTimes,
     CalendarView,
@@ -54,7 +55,7 @@ class BadTask(BadObject):
 
 
 class TaskFields(msgspec.Struct, frozen=True):
-    """`rule` is the value of RRULE, or "". `parent` is a UID, `assignee` a user or "", and `link` a URL."""
+    """`rule` is the value of RRULE, or "". `assignee` is a user or "", and `link` a URL."""
 
     title: str | UnsetType = UNSET
     notes: str | UnsetType = UNSET
@@ -62,7 +63,7 @@ class TaskFields(msgspec.Struct, frozen=True):
     rule: str | UnsetType = UNSET
     link: str | UnsetType = UNSET
     priority: int | UnsetType = UNSET
-    parent: str | UnsetType = UNSET
+    parent: Item | UnsetType = UNSET
     assignee: str | UnsetType = UNSET
     reminder: datetime | UnsetType | None = UNSET
 
@@ -134,7 +135,9 @@ class Tasks:
         try:
             return await view.require(Edit).put(name_for(uid), content, "")
         except ObjectChanged:
-            return await view.get(name_for(uid))
+            item = await view.get(name_for(uid))
+        await tell_assignees(self._common, view, item.name, item.content, item.notes)
+        return item
 
     async def update(self, task: Task, fields: TaskFields) -> Item:
         view = task.view.require(Edit)
@@ -224,7 +227,10 @@ def _write_details(draft: CalendarObject, fields: TaskFields) -> None:
     if fields.link is not UNSET:
         draft.main.set(Property("URL", fields.link))
     if fields.parent is not UNSET:
-        draft.main.set(text_property("RELATED-TO", fields.parent).with_parameters(reltype="PARENT"))
+        relation = text_property("RELATED-TO", fields.parent.uid)
+        draft.main.set(relation.with_parameters(reltype="PARENT"))
+        if fields.parent.content.is_private:
+            draft.main.set(Property("CLASS", "PRIVATE"))
 
 
 def _with_rule(content: CalendarObject, rule: str) -> Component:

@@ -11,6 +11,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
+from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -46,7 +47,11 @@ async def steps_back(
 
 
 async def undo(
-    calendars: Calendars, scheduling: Scheduling, user: str, steps: Sequence[Step]
+    calendars: Calendars,
+    scheduling: Scheduling,
+    alarms: AlarmsOfOthers,
+    user: str,
+    steps: Sequence[Step],
 ) -> str:
     """Return the ETag of the restored object, or "".
 
@@ -68,7 +73,10 @@ async def undo(
             item = Item(step.name, content.uid, "", 0, step.earlier, {})
             if not await scheduling.own_answer(view, item, content.main):
                 content = _after_cancellation(content)
-        await view.require(Edit).put(step.name, content, step.etag)
+        if present is None and content.kind == "VTODO":
+            await alarms.restore(view.require(Edit), step.name, content)
+        else:
+            await view.require(Edit).put(step.name, content, step.etag)
         # The answer of a room has changed it since.
         etag = next((each.etag for each in await view.get_many([step.name])), "")
     return etag

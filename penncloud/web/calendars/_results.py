@@ -10,6 +10,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.subtasks import MAX_SUBTASKS
 from penncloud.services.calendars.undo import Step, undo
 from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
@@ -74,7 +75,7 @@ def mount(app: Application, context: WebContext) -> None:
             steps = []
         if not 0 < len(steps) <= 2 * (MAX_SUBTASKS + 1):
             raise WebError(400, tr("There is nothing to undo."))
-        cloud = context.cloud
-        etag = await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
+        cloud, alarms = context.cloud, context.cloud.feature(CalendarsFeature).alarms
+        etag = await undo(cloud.calendars, cloud.scheduling, alarms, request.login.name, steps)
         url = request.form().text("next", "")
         return done(request, tr("Undone"), None, etag=etag, url=url and local_path(url))

@@ -48,6 +48,7 @@ class TaskPages(Pages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._tasks = context.cloud.feature(CalendarsFeature).tasks
+        self._alarms = context.cloud.feature(CalendarsFeature).alarms
         self._lists = TaskLists(context)
 
     def mount(self, app: Application) -> None:
@@ -65,7 +66,7 @@ class TaskPages(Pages):
         typed, parent = TypedTask.read(form, TypedTask()), form.text("parent", "")
         fields = replace(typed.fields(TypedTask(), None, self._now(request)), title=typed.title)
         if parent:
-            fields = replace(fields, parent=(await self._tasks.open(view, parent)).item.uid)
+            fields = replace(fields, parent=(await self._tasks.open(view, parent)).item)
         item = await self._tasks.create(view, fields, uid_of(form, view.key, parent, typed))
         return _done(request, tr("Task added"), await steps_back(view, None, item))
 
@@ -105,9 +106,11 @@ class TaskPages(Pages):
             if target.key == task.view.key:
                 steps = await steps_back(task.view, task.item, item)
             else:
-                steps = await move_with_subtasks(Task.of(task.view, item), task.item, target)
+                saved = Task.of(task.view, item)
+                steps = await move_with_subtasks(self._alarms, saved, task.item, target)
         except (BadObject, NotAllowed, ObjectChanged, QuotaExceeded) as error:
-            if not request.wants_page:
+            # The form of version 0.5 has no `next`, and gets the page even from a script.
+            if form.text("next", "") and not request.wants_page:
                 raise WebError(400, sentence(error)) from None
             return await self._page(request, task, typed, opened, sentence(error))
         return _done(request, tr("Task saved"), steps)
@@ -123,7 +126,7 @@ class TaskPages(Pages):
         return _done(request, tr("Task done") if is_done else tr("Task reopened"), steps)
 
     async def _delete(self, request: WebRequest, task: Task) -> bytes:
-        steps = await delete_with_subtasks(task)
+        steps = await delete_with_subtasks(self._alarms, task)
         if not request.wants_page:
             return _done(request, tr("Task deleted"), steps)
         frame = await self._lists.frame(await self._lists.overview(request), [])

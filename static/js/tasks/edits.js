@@ -3,7 +3,7 @@
 /** Return a form that sets some fields, whatever they are now. @param {Record<string, string>} fields */
 export function formThatSets(fields) {
   const opened = Object.fromEntries(Object.keys(fields).map((name) => [name, "?"]));
-  return new URLSearchParams({ ...fields, opened: JSON.stringify(opened) });
+  return new URLSearchParams({ ...fields, next: "/tasks", opened: JSON.stringify(opened) });
 }
 
 /** Return the names and values that the user has changed in a draft. @param {string} draft a form, encoded like a query */

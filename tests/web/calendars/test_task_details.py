@@ -3,8 +3,14 @@
 import html
 import json
 import re
+from base64 import b64decode
+from functools import partial
 
+from penncloud.services.calendars import alarms_of_others
+from penncloud.services.calendars.calendars import CLEANUP
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.time_index import MAX_DUE_TASKS
+from penncloud.store.table import Unavailable
 from tests.services.calendars.case import event
 from tests.services.calendars.test_reminders import alarm
 from tests.web.calendars.test_pages import JSON
@@ -27,6 +33,16 @@ class FieldTests(TaskCase):
         await self.task("PRIORITY:1", *alarm(";VALUE=DATE-TIME:20231120T140000Z"))
         await self.browser.post(TASK, {"opened": (await self.opened())["opened"], "title": "New"})
         self.assertRegex(await self.data(), "(?s)SUMMARY:New.*PRIORITY:1.*VALARM")
+
+    async def test_a_refused_form_of_the_previous_release_gets_the_page(self):
+        await self.task()
+        for fields, kind in (({}, "text/html"), ({"next": LIST}, "application/json")):
+            answer = await self.browser.post(
+                TASK, {"opened": '{"title": "one"}'} | fields, accept=JSON
+            )
+            self.assertEqual(answer.status, 400)
+            self.assertIn(kind, answer.header("content-type"))
+            self.assertIn("needs a title", answer.text)
 
     async def test_a_reminder_changes_only_its_own_alarm(self):
         at_place = alarm(";VALUE=DATE-TIME:19760401T005545Z", "DISPLAY", "X-APPLE-PROXIMITY:ARRIVE")
@@ -119,7 +135,7 @@ class SubtaskTests(TaskCase):
         self.assertEqual((await self.listed())[1:], ["one", "child", "grandchild"])
 
 
-class AssignmentTests(TaskCase):
+class GroupCase(TaskCase):
     async def setUp(self):
         await super().setUp()
         await self.cloud.groups.create("lab")
@@ -141,6 +157,32 @@ class AssignmentTests(TaskCase):
     async def news(self, user="grace"):
         found = (await self.cloud.notifications.news(user)).notifications
         return [each.text for each in found if each.kind == "task"]
+
+
+class AssignmentTests(GroupCase):
+    async def test_a_request_that_is_repeated_after_a_crash_tells_the_member_once(self):
+        async def crash(*_):
+            raise Unavailable("the server has ended")
+
+        fields = {"title": "Poster", "calendar": "lab~default", "assignee": "grace", "nonce": "a"}
+        add = partial(self.browser.post, "/calendar/tasks", fields)
+        for send in (partial(self.assign, "grace"), add):
+            patch = self.patch(type(self.cloud.scheduling), "follow", crash)
+            self.assertEqual((await send()).status, 503)
+            patch.restore()
+            for _ in range(2):
+                await send()
+                self.assertEqual(await self.news(), ["Poster"])
+            await self.cloud.notifications.mark_read("grace", None)
+            await send()
+            self.assertEqual(await self.news(), [])
+
+    async def test_a_subtask_of_a_private_task_is_private(self):
+        await self.put("CLASS:PRIVATE")
+        fields = {"title": "Secret", "calendar": "lab~default", "parent": "one"}
+        await self.browser.post("/calendar/tasks", fields)
+        self.assertIn("Secret", await self.listed())
+        self.assertEqual(await self.listed(browser=self.of_grace), [])
 
     async def test_a_member_is_told_once_and_sees_the_task_only_while_a_member(self):
         for name in ("grace", "", "grace", "grace"):
@@ -172,6 +214,61 @@ class AssignmentTests(TaskCase):
         self.assertEqual(await self.news("ada"), [])
         item = await (await self.cloud.calendars.as_owner("lab")).get("one")
         self.assertIn(b"grace@elsewhere.test", item.data)
+
+
+class RemindersOfOthersTests(GroupCase):
+    async def setUp(self):
+        await super().setUp()
+        await self.listed(browser=self.of_grace)
+        await self.change(self.of_grace, reminder_date="2023-11-20")
+
+    async def change(self, browser, key="lab~default", **fields):
+        path = f"/calendar/{key}/tasks/one"
+        return await browser.post(path, {"opened": "{}"} | fields, accept=JSON)
+
+    async def alarms(self, user="grace", key="lab~default"):
+        item = await (await self.cloud.calendars.open(user, key)).get("one")
+        return item.data.count(b"BEGIN:VALARM")
+
+    async def share(self, owner, user):
+        view = await self.cloud.calendars.open(owner)
+        await self.cloud.feature(CalendarsFeature).sharing.share(view, [user], "write")
+
+    async def test_undo_restores_them_without_showing_them(self):
+        for fields in ({"delete": "1"}, {"calendar": "default"}):
+            answer = await self.change(self.browser, **fields)
+            step = json.loads(json.loads(answer.text)["undo"])[0]
+            self.assertNotIn(b"VALARM", b64decode(step["earlier"]))
+            await self.undo(answer)
+            self.assertEqual((await self.alarms(), await self.alarms("ada")), (1, 0))
+        await self.change(self.of_grace, opened='{"reminder_date": "?"}', reminder_date="")
+        await self.undo(await self.change(self.browser, delete="1"))
+        self.assertEqual(await self.alarms(), 0)
+
+    async def test_they_move_between_owners_and_are_deleted_with_their_user(self):
+        await self.share("grace", "ada")
+        await self.share("ada", "grace")
+        await self.change(self.browser, calendar="grace~default")
+        self.assertEqual(await self.alarms(key="default"), 1)
+        await self.change(self.browser, "grace~default", calendar="default")
+        self.assertEqual(await self.alarms(key="ada~default"), 1)
+        self.assertEqual(await self.alarms("ada", "default"), 0)
+        await self.cloud.feature(CalendarsFeature).delete("grace")
+        self.assertEqual(await self.alarms(key="ada~default"), 0)
+
+    async def test_they_do_not_move_into_a_list_that_their_user_cannot_see(self):
+        await self.change(self.browser, calendar="default")
+        await self.share("ada", "grace")
+        self.assertEqual(await self.alarms(key="ada~default"), 0)
+
+    async def test_those_of_a_deleted_task_are_kept_only_for_a_while(self):
+        clean_up = self.cloud.feature(CalendarsFeature).jobs()[CLEANUP]
+        for kept_s, count in ((60, 1), (0, 0)):
+            self.patch(alarms_of_others, "_KEPT_S", kept_s)
+            answer = await self.change(self.browser, delete="1")
+            await clean_up("lab")
+            await self.undo(answer)
+            self.assertEqual(await self.alarms(), count)
 
 
 class DayTests(TaskCase):

@@ -117,6 +117,20 @@ def without_alarms_of(data: bytes, user: str) -> bytes:
     return content.calendar.encode()
 
 
+def users_with_alarms(data: bytes) -> set[str]:
+    return {_whose(x) for each in CalendarObject(data).components for x in each.named("VALARM")}
+
+
+def only_alarms(data: bytes, names: Mapping[str, str]) -> bytes:
+    """Return what `to_store` needs of a stored object: the alarms of some users, who get new `names`."""
+    content = CalendarObject(data)
+    for each in content.components:
+        alarms = [x for x in each.named("VALARM") if _whose(x) in names]
+        each.properties = [x for x in each.properties if x.name in ("UID", "RECURRENCE-ID")]
+        each.children = [_named(x, names[_whose(x)]) for x in alarms]
+    return content.calendar.encode()
+
+
 def to_store(content: CalendarObject, whose: str, replaced: bytes = b"") -> CalendarObject:
     """Return what a user has written, with the alarms that others have in the stored object `replaced`."""
     alarms = [alarm for each in content.components for alarm in each.named("VALARM")]

@@ -2,38 +2,68 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Final
+
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.notifications import Notification
+from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.todo_details import assignees_of
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notifications import ASSIGNED, assignment_keys
 from penncloud.services.calendars.scheduling.texts import title_of
-from penncloud.services.calendars.view import Change, event_url
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Change, event_url
+from penncloud.services.collections.collections import etag_of
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
 from penncloud.store.table import Unavailable
 
+# A key of `Item.notes`: the time and the token of the last assignment, and a `_mark` for each new assignee.
+_ASSIGNMENT: Final = "assignment"
+# Later, the assignee's notifications may have forgotten that it was read.
+_REPEATED_WITHIN_S: Final = 3600
 _log = Logger()
 
 
-async def tell_assignees(common: Common, change: Change) -> None:
-    """Notify the members whom a stored change has added to an open task."""
-    view, task, domain = change.view, change.new, common.cluster.domain
-    if not (view.is_of_group and task and task.kind == "VTODO") or task.is_private or is_done(task):
+def note_assignment(change: Change, domain: str) -> None:
+    """Store with a change whom it adds to a task, which its repetition could no longer tell."""
+    view, task = change.view, change.new
+    if not (view.is_of_group and task and task.kind == "VTODO"):
         return
     before = assignees_of(change.old.content, domain) if change.old else []
-    if not (added := {*assignees_of(task, domain)} - {*before, view.user}):
+    if added := {*assignees_of(task, domain)} - {*before, view.user}:
+        marks, now = " ".join(_mark(view.user, x) for x in sorted(added)), view.environment.now()
+        change.notes[_ASSIGNMENT] = f"{int(now)} {view.collection.sequence} {marks}"
+
+
+async def tell_assignees(
+    common: Common,
+    view: CalendarView[BusyTimes],
+    name: str,
+    task: CalendarObject,
+    notes: Mapping[str, str],
+) -> None:
+    """Notify the members to whom the user has just given an open task. A repetition adds nothing."""
+    if _ASSIGNMENT not in notes or task.is_private or is_done(task):
         return
-    key, earlier = assignment_keys(view, change.name)
-    url = event_url(view, change.name, action="tasks")
+    time, token, *marks = notes[_ASSIGNMENT].split()
+    added = {x for x in assignees_of(task, common.cluster.domain) if _mark(view.user, x) in marks}
+    if not added or common.environment.now() > int(time) + _REPEATED_WITHIN_S:
+        return
+    key, earlier = assignment_keys(view, name, token)
+    url = event_url(view, name, action="tasks")
     try:
         group = await find_group(common.table, view.owner)
         title = tr("{name} assigned a task to you", name=(await common.people.get(view.user)).label)
         news = Notification(key, ASSIGNED.name, title, title_of(task.main), url, view.user)
         for user in sorted(added.intersection(group.members if group else ())):
-            await common.notifications.clear(user, earlier)
+            await common.notifications.clear(user, earlier, lambda each: each != key)
             await common.notifications.add(user, news)
     except Unavailable as error:  # The change is stored, so the user must not repeat it.
         _log.warn("the assignee of a task was not notified: {error}", error=str(error))
+
+
+def _mark(giver: str, assignee: str) -> str:
+    return etag_of(f"{giver} {assignee}".encode())[:8]

@@ -28,7 +28,7 @@ from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
-from penncloud.services.calendars.scheduling.assignments import tell_assignees
+from penncloud.services.calendars.scheduling.assignments import note_assignment, tell_assignees
 from penncloud.services.calendars.scheduling.availability import Availability
 from penncloud.services.calendars.scheduling.dispatch import (
     MAX_PENDING_BYTES,
@@ -148,6 +148,7 @@ class Scheduling:
     async def prepare(self, change: Change) -> None:
         await self._prepare_messages(change)
         await self.notes_rights.prepare(change)
+        note_assignment(change, self._common.cluster.domain)
 
     async def _prepare_messages(self, change: Change) -> None:
         view, notes = change.view, change.notes
@@ -192,7 +193,8 @@ class Scheduling:
 
     async def follow(self, change: Change) -> None:
         await self.notes_rights.follow(change)
-        await tell_assignees(self._common, change)
+        if change.new:
+            await tell_assignees(self._common, change.view, change.name, change.new, change.notes)
         content = change.new or (change.old and change.old.content)
         if not change.operations or not content:
             return
