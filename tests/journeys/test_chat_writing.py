@@ -53,6 +53,10 @@ class ChatWritingTests(ChatCase):
         self.check_page(writer)
         message.get_by_role("link", name="freezer.png").click()
         expect(page.get_by_role("dialog").get_by_role("img", name="freezer.png")).to_be_visible()
+        size = page.viewport_size
+        page.set_viewport_size({"width": 375, "height": 740})
+        expect(page.locator(".viewer h1")).to_be_in_viewport(ratio=1)
+        page.set_viewport_size(size)
         page.keyboard.press("Escape")
         expect(page.get_by_role("dialog")).to_be_hidden()
 
