@@ -51,6 +51,7 @@ class TaskRow(msgspec.Struct, frozen=True):
     calendar: str
     color: str
     is_done: bool
+    is_private: bool
     repeats: bool
     has_reminder: bool
     can_tick: bool
@@ -91,6 +92,7 @@ def row_of(task: Task, zone: tzinfo, color: str, domain: str) -> TaskRow:
         calendar=view.shown_title,
         color=color,
         is_done=task.is_done,
+        is_private=content.is_private,
         repeats=content.series.repeats,
         has_reminder=bool(task.component.named("VALARM")),
         can_tick=view.can_write,

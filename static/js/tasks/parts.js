@@ -5,7 +5,7 @@ import { allAnswered } from "../core/notice.js";
 
 let latest = 0;
 
-const parts = () => /** @type {HTMLElement[]} */ ([...document.querySelectorAll("[data-task-part]")]);
+const parts = () => /** @type {HTMLElement[]} */ ([...document.querySelectorAll("[data-task-part]:not(dialog:not([open]) *)")]);
 /** @param {HTMLElement} part */
 const sourceOf = (part) => part.dataset.taskPart || location.href;
 

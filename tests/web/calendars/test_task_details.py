@@ -181,7 +181,7 @@ class AssignmentTests(GroupCase):
         await self.put("CLASS:PRIVATE")
         fields = {"title": "Secret", "calendar": "lab~default", "parent": "one"}
         await self.browser.post("/calendar/tasks", fields)
-        self.assertIn("Secret", await self.listed())
+        self.assertEqual((await self.browser.get(LIST)).text.count('aria-label="Private"'), 2)
         self.assertEqual(await self.listed(browser=self.of_grace), [])
 
     async def test_a_member_is_told_once_and_sees_the_task_only_while_a_member(self):
