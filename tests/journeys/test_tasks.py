@@ -19,6 +19,7 @@ class TaskJourney(CalendarCase):
         visitor.slow_down()
         page.keyboard.type("cMilk\nBread\n")
         field, titles = page.locator("#task-name"), page.locator("#task-list li:visible .title")
+        expect(page.get_by_label("Day on which")).to_have_attribute("data-shown", "Due")
         field.dispatch_event("keydown", {"key": "Escape", "isComposing": True})
         expect(field).to_be_focused()
         field.press("Escape")

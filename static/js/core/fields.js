@@ -6,13 +6,13 @@ const FIELDS = "input:is([type='date'], [type='time'], [type='datetime-local'], 
 const VALUE = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, "value"));
 
 /** @param {HTMLInputElement} field */
-function textOf({ type, value, files, ariaLabel }) {
+function textOf({ type, value, files, title, ariaLabel }) {
   if (type === "file") {
     return [...(files ?? [])].map(({ name }) => name).join(", ") || tr("Choose a file…");
   }
   const time = new Date({ date: `${value}T00:00Z`, time: `2000-01-01T${value}Z` }[type] ?? `${value}Z`);
   if (Number.isNaN(time.getTime())) {
-    return value || ariaLabel || tr("Choose…");
+    return value || title || ariaLabel || tr("Choose…");
   }
   return time.toLocaleString(region, { timeZone: "UTC", ...(type !== "time" && { dateStyle: "medium" }), ...(type !== "date" && { timeStyle: "short" }) });
 }
