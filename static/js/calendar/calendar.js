@@ -279,7 +279,12 @@ byId("date").addEventListener("change", ({ target }) => target.validity.valid &&
 
 onSwipe(period, {
   selector: "#grid, #agenda",
-  onMove: (page, offsetPx) => (page.style.translate = offsetPx && !grid.isHeld ? `${offsetPx}px` : ""),
+  onMove(page, offsetPx) {
+    if (!grid.isHeld && !page.style.translate) {
+      grid.cancelPress();
+    }
+    page.style.translate = offsetPx && !grid.isHeld ? `${offsetPx}px` : "";
+  },
   onSwipe: (_, side) => grid.isHeld || navigation.go(addressOf(step(chosen(), side === "start" ? 1 : -1))),
 });
 

@@ -156,6 +156,11 @@ export class Grid {
     this.#drawnEvents = JSON.stringify(events);
   }
 
+  /** The library would take a swipe for a click, and a slow one for a long press. It has no method for this. */
+  cancelPress() {
+    dispatchEvent(new PointerEvent("pointercancel", { pointerId: -1 }));
+  }
+
   /** Give the focus back to the event that had it. */
   restoreFocus() {
     if (this.#focused && document.activeElement === document.body) {
@@ -188,6 +193,7 @@ export class Grid {
     const moved = ({ event, delta, jsEvent }) => {
       // A long press picks an event up, so its menu waits until the finger leaves it at the same place.
       if (jsEvent.pointerType === "touch" && delta && !delta.days && !delta.seconds) {
+        jsEvent.target.addEventListener("touchend", (end) => end.preventDefault(), { once: true }); // No click follows.
         setTimeout(() => this.#actions.showMenu(this.#root.querySelector(`[data-event="${event.id}"]`).parentElement));
       }
       this.#drawnEvents = "";
