@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, Final
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
@@ -122,7 +122,7 @@ class Search:
             raise BadQuery(tr("The kinds of results are {kinds}.", kinds=", ".join(names[1:])))
         if not query.phrases and not query.filters:
             return []
-        limit = min(limit, MAX_RESULTS)
+        limit, query = min(limit, MAX_RESULTS), evolve(query, shared={})
         return await gather(
             self._wait(each, feature.search(user, query, limit, each, after if kind else ""))
             for each, feature in self.kinds(scopes).items()

@@ -5,12 +5,14 @@ from __future__ import annotations
 import heapq
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import tzinfo
+from datetime import UTC, tzinfo
+from functools import partial
 from itertools import islice, repeat
 from math import inf
 from typing import Final
 
-from attrs import frozen
+from attrs import define, field, frozen
+from twisted.internet.defer import DeferredLock
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr, translate, trc
@@ -20,11 +22,11 @@ from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, snippet
 from penncloud.services.base.text_index.segments import TermRange
-from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant, zone_of
 from penncloud.services.calendars.tasks import Task
-from penncloud.services.calendars.time_index import first_tasks, has_task_index
+from penncloud.services.calendars.time_index import has_task_index, task_key, task_rank, task_ranks
 from penncloud.services.calendars.view import CalendarView, Item, event_title, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
@@ -60,6 +62,21 @@ class _Candidates:
         return self.are_first and len(self.names) < wanted
 
 
+@define
+class _Reads:
+    """What one search has read. Events and tasks take turns, so that they read nothing twice."""
+
+    turn: DeferredLock = field(factory=DeferredLock)
+    views: Sequence[CalendarView[Read]] | None = None
+    zone: tzinfo = UTC
+    items: dict[tuple[str, str], Item] = field(factory=dict)  # by the calendar's key and the name
+
+    async def add(self, view: CalendarView[Read], names: Sequence[str]) -> None:
+        if missing := [name for name in names if (view.key, name) not in self.items]:
+            found = await view.get_many(missing)
+            self.items.update({(view.key, each.name): each for each in found})
+
+
 class EventSearch:
     def __init__(self, common: Common, calendars: Calendars) -> None:
         self._common = common
@@ -71,18 +88,28 @@ class EventSearch:
     ) -> Found:
         if after and not (after.isdecimal() and len(after) < 9):
             raise BadQuery(tr("This position in the results is invalid."))
-        if query.filters or not (ranges := tuple(query.ranges)):
+        if query.filters or not query.ranges:
             return Found()
-        seen, person = await both(self._calendars.of(user), self._common.people.get(user))
-        views = [each.require(Read) for each in seen if each.can_read and each.collection.count]
-        now = self._common.environment.now()
+        reads = _Reads() if query.shared is None else query.shared.setdefault(FEATURE, _Reads())
+        async with reads.turn:
+            if reads.views is None:
+                seen, person = await both(self._calendars.of(user), self._common.people.get(user))
+                reads.views = [
+                    each.require(Read) for each in seen if each.can_read and each.collection.count
+                ]
+                reads.zone = person.zone
+            return await self._page(reads, query, limit, int(after or 0), kind)
+
+    async def _page(
+        self, reads: _Reads, query: SearchQuery, limit: int, position: int, kind: ResultKind
+    ) -> Found:
+        views, ranges, now = reads.views or (), tuple(query.ranges), self._common.environment.now()
         valid_until(0)  # Each result has its next occurrence.
-        position, results, found = int(after or 0), list[Result](), list[_Candidates]()
+        results, found = list[Result](), list[_Candidates]()
         end, ordered_at = position + _MAX_CHECKED, now - now % _KEPT_S
         ordered: Iterator[tuple[float, int, str]] = iter(())
-        candidates, result_of = (
-            (self._tasks, _task_result) if kind is TASK else (self._candidates, _result)
-        )
+        candidates = partial(self._tasks, reads) if kind is TASK else self._candidates
+        result_of = _task_result if kind is TASK else _result
         while position < (stop := min(end, position + limit - len(results))):
             # One more tells whether a page follows.
             if not found or any(each.lacks(stop + 1) for each in found):
@@ -92,10 +119,11 @@ class EventSearch:
                 ordered = islice(heapq.merge(*lists), position, None)
             if not (some := [each[1:] for each in islice(ordered, stop - position)]):
                 break
-            items = await _read(views, some)
+            numbers = sorted({number for number, _ in some})
+            await gather(reads.add(views[i], [x for at, x in some if at == i]) for i in numbers)
             for number, name in some:
-                item = items.get((number, name))
-                if item and (result := result_of(views[number], item, query, now, person.zone)):
+                item = reads.items.get((views[number].key, name))
+                if item and (result := result_of(views[number], item, query, now, reads.zone)):
                     results.append(result)
             position += len(some)
         has_more = position < sum(len(each.names) for each in found)
@@ -118,32 +146,42 @@ class EventSearch:
         return found
 
     async def _tasks(
-        self, view: CalendarView[Read], ranges: tuple[TermRange, ...], now: float, wanted: int
+        self,
+        reads: _Reads,
+        view: CalendarView[Read],
+        ranges: tuple[TermRange, ...],
+        now: float,
+        wanted: int,
     ) -> _Candidates:
         """The index by words does not tell tasks from events, so its hits are compared with the lists."""
+        any_kind = await self._candidates(view, ranges, now, wanted)
+        found, is_complete = set(any_kind.names), any_kind.is_complete and not any_kind.are_first
+        if is_complete and all((view.key, name) in reads.items for name in found):
+            return _by_rank([reads.items[view.key, name] for name in found])
         key, version = (view.user, view.key), (view.collection.id, view.token)
         if (tasks := self._kept.get(key, version)) is None:
             tasks = await _listed_tasks(view)
             self._kept.put(key, tasks, version, size_bytes=_HIT_BYTES * len(tasks.names))
-        if not tasks.names:
-            return tasks
-        # If the words have more hits, checking each task is faster.
-        limit = min(MAX_HITS, _FEW_HITS * len(tasks.names))
-        found, is_complete = await _with_all(view, ranges, now, limit)
+        if tasks.names and not is_complete:
+            # If the words have more hits, checking each task is faster.
+            limit = min(MAX_HITS, _FEW_HITS * len(tasks.names))
+            distances, is_complete = await _with_all(view, ranges, now, limit)
+            found = set(distances)
         ranks = zip(tasks.names, tasks.distances, strict=True)
         return _ordered({name: rank for name, rank in ranks if name in found or not is_complete})
 
 
 async def _listed_tasks(view: CalendarView[Read]) -> _Candidates:
-    """Return tasks with their positions in the lists as distances."""
-    ranks: dict[str, float] = {}
-    for are_done in (False, True):
-        if has_task_index(view.collection):
-            names = await first_tasks(view.stored(), MAX_SEARCHED_TASKS, are_done=are_done)
-        else:
-            names = [x.name for x in await view.tasks(MAX_SEARCHED_TASKS, are_done=are_done)]
-        ranks |= {name: rank for rank, name in enumerate(names, are_done * MAX_SEARCHED_TASKS)}
-    return _ordered(ranks)
+    """Return tasks with their ranks as distances."""
+    if has_task_index(view.collection):
+        return _ordered(await task_ranks(view.stored(), MAX_SEARCHED_TASKS))
+    lists = [await view.tasks(MAX_SEARCHED_TASKS, are_done=each) for each in (False, True)]
+    return _by_rank([item for some in lists for item in some])
+
+
+def _by_rank(items: Sequence[Item]) -> _Candidates:
+    tasks = [each for each in items if each.content.kind == "VTODO"]
+    return _ordered({each.name: task_rank(task_key(each.content)) for each in tasks})
 
 
 async def _look_up(
@@ -178,15 +216,6 @@ def _ordered(
 ) -> _Candidates:
     names = sorted(sorted(distances), key=distances.__getitem__)
     return _Candidates([distances[name] for name in names], names, is_complete, are_first)
-
-
-async def _read(
-    views: Sequence[CalendarView[Read]], wanted: Sequence[tuple[int, str]]
-) -> dict[tuple[int, str], Item]:
-    """Return objects by the number of their calendar and their name, with one request for each calendar."""
-    numbers = sorted({number for number, _ in wanted})
-    found = await gather(views[i].get_many([x for at, x in wanted if at == i]) for i in numbers)
-    return {(i, x.name): x for i, items in zip(numbers, found, strict=True) for x in items}
 
 
 def _matches(item: Item, kind: str, query: SearchQuery) -> bool:

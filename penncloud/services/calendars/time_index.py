@@ -166,6 +166,20 @@ async def first_tasks(contents: Contents, limit: int, *, are_done: bool) -> list
     return [name for _, name, _ in found]
 
 
+def task_rank(key: str) -> float:
+    """Return a number that orders a `task_key` like the lists, with the open tasks first."""
+    return int(key.rpartition("/")[2], 16) + key.startswith(_DONE) * 16**11
+
+
+async def task_ranks(contents: Contents, limit: int) -> dict[str, float]:
+    """Return the `task_rank` of the `first_tasks` of both lists, by their names."""
+    return {
+        name: task_rank(prefix + rest)
+        for prefix in (_OPEN, _DONE)
+        for rest, name, _ in await contents.index_after(prefix, "", limit)
+    }
+
+
 async def child_names(contents: Contents, uid: str, limit: int) -> list[str]:
     return [name for _, name, _ in await contents.index_after(_parent_key(uid), "", limit)]
 

@@ -98,7 +98,8 @@ class TaskPages(Pages):
             return await self._delete(request, task)
         opened = read_json(form, "opened", TypedTask)
         typed = TypedTask.read(form, opened)
-        target = await self._cloud.calendars.open(request.login.name, form.text("calendar", key))
+        chosen, user = form.text("calendar", key), request.login.name
+        target = task.view if chosen == key else await self._cloud.calendars.open(user, chosen)
         try:
             target.require(Edit)
             fields = typed.fields(opened, task.due, self._now(request))

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.time_index import index_entries
 from penncloud.services.collections.collections import Put
-from tests.harness.costs import CostCase
+from tests.harness.costs import CostCase, count_reads
 from tests.services.calendars.case import component, event, ics
 from tests.web.calendars.test_pages import JSON, PagesCase
 
@@ -263,3 +263,13 @@ class CostTests(CostCase):
 
     async def test_the_list_costs_the_same_with_more_events_and_more_done_tasks(self):
         await self.check_costs(5, 40)
+
+    async def test_the_search_for_tasks_shares_the_reads_of_that_for_events(self):
+        await self.add(0)
+        reads, counts = count_reads(self.table, b"calendars/"), []
+        for query in ("mi&kind=event", "mx&kind=event", "mil&kind=event", "milk"):
+            reads.clear()
+            page = await self.send("GET", f"/search?q={query}")
+            counts.append(reads["requests"])
+        self.assertIn("/tasks/t0", page)
+        self.assertEqual(counts[-1], counts[-2])

@@ -11,7 +11,7 @@ import unicodedata
 from bisect import bisect_left, bisect_right
 from collections.abc import Mapping, Sequence
 from itertools import accumulate
-from typing import Final
+from typing import Any, Final
 
 from attrs import field, frozen
 
@@ -70,6 +70,7 @@ class SearchQuery:
     filters: the values of `in:`, `from:` and so on, by names such as `in` and `-in`. A feature finds nothing
         if it does not know one of them.
     is_for_page: items that the pages hide are left out.
+    shared: where the kinds of a feature leave what they have read for each other, during one search.
     """
 
     text: str
@@ -78,6 +79,7 @@ class SearchQuery:
     excluded: Sequence[Phrase] = ()
     filters: Mapping[str, Sequence[str]] = field(factory=dict)
     is_for_page: bool = False
+    shared: dict[str, Any] | None = field(default=None, eq=False, repr=False)
 
     @property
     def ranges(self) -> list[TermRange]:
