@@ -2,6 +2,7 @@
 
 import { postJson } from "../core/http.js";
 import { tr } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
 import { showNotice } from "../core/notice.js";
 import { channelUrl } from "./requests.js";
 import { Switcher } from "./switcher.js";
@@ -16,8 +17,6 @@ const switcher = new Switcher(picker, {
   },
 });
 let chosen = null; // the address to post to, the id that makes a repeated request harmless, and the recipient
-
-const newId = () => Array.from(crypto.getRandomValues(new Uint32Array(4)), (each) => each.toString(16)).join("-");
 
 document.addEventListener("chat-action", ({ detail: { action, message, channel } }) => {
   if (action === "forward") {

@@ -38,8 +38,6 @@ function listenToKeys(sidebar, switcher) {
   document.addEventListener("click", ({ target }) => {
     if (target.closest("[data-open-switcher]")) {
       switcher.open();
-    } else if (target.closest("[data-open-shortcuts]")) {
-      help.showModal();
     }
   });
 }

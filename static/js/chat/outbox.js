@@ -4,6 +4,7 @@
 
 import { userName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
 import { showNotice } from "../core/notice.js";
 import { Outbox } from "../core/outbox.js";
 import { channelUrl, insist } from "./requests.js";
@@ -149,8 +150,3 @@ class ChatOutbox extends EventTarget {
 }
 
 export const outbox = new ChatOutbox();
-
-function newId() {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-}

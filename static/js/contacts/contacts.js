@@ -1,4 +1,4 @@
-// The pages of contacts: dialogs, the menu of a row, and the form with its further rows.
+// The pages of contacts: the menu of a row, and the form with its further rows.
 
 import { onContextMenu, openMenu } from "../core/menu.js";
 
@@ -22,10 +22,8 @@ function addRow(button) {
 }
 
 addEventListener("click", ({ target }) => {
-  const button = target.closest("[data-opens], [data-adds]");
-  if (button?.dataset.opens) {
-    document.getElementById(button.dataset.opens).showModal();
-  } else if (button) {
+  const button = target.closest("[data-adds]");
+  if (button) {
     addRow(button);
   }
 });

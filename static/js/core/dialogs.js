@@ -1,5 +1,7 @@
 // A dialog opens with the focus in its first field, also if a button such as “Close” comes before that.
 
+import "./menu.js";
+
 const FIELDS = "input:not([type='hidden'], [type='checkbox'], [type='radio'], [type='file']), textarea, select";
 
 /** Move the focus to the element with `autofocus`, or else to the first field. @param {Element} dialog */
@@ -13,6 +15,14 @@ export function focusFirstField(dialog) {
     }
   }
 }
+
+// A button with `data-opens` opens the dialog with that id. Its menu has closed by then, so the focus can return.
+addEventListener("click", ({ target }) => {
+  const id = target instanceof Element && target.closest("[data-opens]")?.getAttribute("data-opens");
+  if (id) {
+    /** @type {HTMLDialogElement} */ (document.getElementById(id)).showModal();
+  }
+});
 
 new MutationObserver((changes) => {
   for (const { target } of changes) {

@@ -7,6 +7,7 @@
 
 import { Y } from "../../vendor/editor/libraries.mjs";
 import { Drafts } from "../core/drafts.js";
+import { newId } from "../core/ids.js";
 import { Outbox } from "../core/outbox.js";
 import { crc32, fromBase64, toBase64, toUtf8 } from "./bytes.js";
 import { Connection } from "./connection.js";
@@ -23,7 +24,7 @@ export class SharedDocument extends EventTarget {
   status = null;
   /** Why the server refuses the connection, or "". */
   ending = "";
-  #tab = crypto.getRandomValues(new Uint32Array(4)).join("-");
+  #tab = newId();
   #shown = null; // {generation, doc}
   #latest = null; // the same, for the server's generation
   #me = "";

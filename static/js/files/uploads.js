@@ -3,6 +3,7 @@
 
 import { numberText, tr, trc, trn } from "../core/i18n.js";
 import { getJson } from "../core/http.js";
+import { newId } from "../core/ids.js";
 import { sizeText } from "../core/sizes.js";
 import { persisting } from "../core/upload.js";
 import { choose } from "./dialogs.js";
@@ -16,15 +17,9 @@ const PAUSES_S = [0.5, 1, 3, 10, ...Array(116).fill(30)];
 // Maximum number of rows in the panel.
 const MAX_ROWS = 100;
 
-/** Return an upload id. It stays the same when the upload is repeated. */
-function newId() {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-}
-
 class Upload {
   constructor(file, folder, name) {
-    this.id = newId();
+    this.id = newId(); // It stays the same when the upload is repeated.
     this.file = file;
     this.folder = folder;
     this.name = name;

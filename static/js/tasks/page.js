@@ -41,7 +41,6 @@ menu?.addEventListener("click", ({ target }) => {
   }
 });
 
-document.addEventListener("click", ({ target }) => target instanceof Element && target.closest("#new-list") && listDialog.showModal());
 listDialog.addEventListener("reset", () => listDialog.close());
 
 document.addEventListener("keydown", (event) => {

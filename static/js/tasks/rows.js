@@ -1,6 +1,7 @@
 // Ticking off and adding tasks, in any list of task_parts.html.
 
 import { tr } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
 import { refresh } from "./parts.js";
 import { bodyOf, change } from "./requests.js";
 
@@ -55,7 +56,7 @@ function tick(box, form) {
 export async function addRow(form) {
   const fields = /** @type {HTMLInputElement[]} */ ([...form.querySelectorAll("input:not([type='hidden'])")]);
   const [title, body, row] = [fields[0], bodyOf(form), document.createElement("li")];
-  body.set("nonce", crypto.getRandomValues(new Uint32Array(4)).join("-")); // All attempts have the same.
+  body.set("nonce", newId()); // All attempts have the same.
   row.append(
     Object.assign(document.createElement("input"), { type: "checkbox", disabled: true, ariaLabel: title.value }),
     Object.assign(document.createElement("bdi"), { textContent: title.value }),
