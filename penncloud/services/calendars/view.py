@@ -220,7 +220,7 @@ class CalendarView(Generic[_Checked_co]):
 
     @property
     def is_own(self) -> bool:
-        return self.owner == self.user
+        return self.collection.owner == self.user
 
     @property
     def key(self) -> str:

@@ -34,11 +34,14 @@ class Places:
     """What the sidebar lists."""
 
     books: Sequence[AddressBook[Read]]
-    groups: Sequence[str]
+    groups: tuple[str, ...]
+    listed_books: tuple[tuple[str, str, bool], ...]  # key, title, and whether the user can write
 
 
 async def places_of(books: Sequence[AddressBook[Read]]) -> Places:
-    return Places(books, await all_groups([each for each in books if each.can_write]))
+    groups = await all_groups([each for each in books if each.can_write])
+    listed = [(each.key, each.shown_title, each.can_write) for each in books]
+    return Places(books, tuple(groups), tuple(listed))
 
 
 def list_arguments(request: WebRequest) -> dict[str, str]:

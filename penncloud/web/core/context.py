@@ -134,7 +134,7 @@ class WebContext:
 
     async def address_reader(self, request: WebRequest) -> None:
         """Use the user's locale for the rest of a request, and the present appearance for a page."""
-        if request.wants_page and request.method == b"GET":
+        if request.method == b"GET" and request.wants_page:
             await self.cloud.settings.refresh()
         locale = locale_of(request)
         if locale.language not in self._templates:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable, Hashable, MutableMapping
 from datetime import UTC, date, datetime, tzinfo
@@ -72,6 +73,17 @@ class _ConstantIcons(Extension):
         return re.sub(r'\{\{ icon\("([\w-]+)"\) \}\}', lambda call: str(icon(call[1])), source)
 
 
+class _ConstantIncludes(Extension):
+    """Writes what is included without context into a template. Jinja would repeat it piece by piece."""
+
+    def preprocess(self, source: str, name: str | None, filename: str | None = None) -> str:
+        def constant(include: re.Match[str]) -> str:
+            html = self.environment.get_template(include[1]).render()
+            return "{{ " + json.dumps(html, ensure_ascii=False) + " | safe }}"
+
+        return re.sub(r'\{% include "([\w/.-]+)" without context %\}', constant, source)
+
+
 def create_templates(static_url: Callable[[str], str]) -> Templates:
     """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`."""
     templates = _Templates(
@@ -81,7 +93,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         trim_blocks=True,
         lstrip_blocks=True,
         auto_reload=False,
-        extensions=[ConstantTexts, _ConstantIcons],
+        extensions=[ConstantTexts, _ConstantIcons, _ConstantIncludes],
     )
     templates.filters.update(
         with_links=lambda text: Markup(linked_html(text)),

@@ -28,11 +28,13 @@ def time_zone(request: WebRequest) -> tzinfo:
     if request.session is None:
         return browser_zone(request) or UTC
     person = request.session.person
-    return find_zone(person.time_zone) or browser_zone(request) or person.zone
+    chosen = find_zone(person.time_zone) if person.time_zone else None
+    return chosen or browser_zone(request) or person.zone
 
 
 def browser_zone(request: WebRequest) -> tzinfo | None:
-    return find_zone(request.cookie(_COOKIE))
+    name = request.cookie(_COOKIE)
+    return find_zone(name) if name else None
 
 
 def read_later(request: WebRequest, now: float) -> float:

@@ -18,6 +18,7 @@ _BULK: Final = frozenset({b"bulk", b"list"})
 # The beginnings of the fields of mailing lists, and of responders that do not write Auto-Submitted.
 _LIST_FIELDS: Final = "list-", "mailing-list", "x-mailing-list"
 _RESPONDER_FIELDS: Final = "x-autoreply", "x-autorespond"
+_MARKS: Final = "auto-submitted", "precedence", *_LIST_FIELDS, *_RESPONDER_FIELDS
 # The marks of a spam filter on an earlier server (RFC 3834, 7).
 _SPAM_FIELDS: Final = "x-spam", "x-spam-flag", "x-spam-status"
 # The local parts of programs (RFC 3834, 2; RFC 5230, 4.6). SRS and BATV put a prefix with "=" before them.
@@ -36,10 +37,11 @@ _MAX_COMMENT_DEPTH: Final = 4
 
 def is_automatic(headers: Headers) -> bool:
     """Return whether a message says that it is from a program or a mailing list."""
-    return (
+    marks = [name for name, _ in headers.fields if name.startswith(_MARKS)]
+    return bool(marks) and (
         is_from_program(headers)
         or not _BULK.isdisjoint(_keywords(headers, "precedence"))
-        or any(name.startswith(_LIST_FIELDS) for name, _ in headers.fields)
+        or any(name.startswith(_LIST_FIELDS) for name in marks)
     )
 
 
