@@ -89,6 +89,7 @@ def mount(app: Application, context: WebContext) -> None:
             "calendars/calendar.html",
             state=state,
             views=VIEWS,
+            view_names=tuple(VIEWS.items()),
             today=now.date(),
             previous=previous,
             following=following,

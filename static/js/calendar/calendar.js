@@ -267,9 +267,7 @@ const grid = new Grid(byId("grid"), {
 
 document.addEventListener("click", (event) => {
   const link = event.target.closest("a[data-open]");
-  if (event.target.closest("[data-open-shortcuts]")) {
-    byId("shortcuts").showModal();
-  } else if (link && isPlainClick(event)) {
+  if (link && isPlainClick(event)) {
     event.preventDefault();
     panel.open(link.href, link.ariaLabel ?? (link.querySelector(".title") ?? link).textContent);
   }
