@@ -1,13 +1,14 @@
 // The panel with the threads, in the order of the text (web/files/templates/document-comments.html).
 
 import { isComposing } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
 import { EditorView } from "../../vendor/editor/libraries.mjs";
 import { act, showNotice } from "../core/notice.js";
 import { clearSeen } from "../notifications/notifications.js";
 import { Card, arrange } from "./comment-cards.js";
 import { CommentDrafts } from "./comment-drafts.js";
 import { Highlights } from "./comment-highlights.js";
-import { Threads, newId } from "./comment-threads.js";
+import { Threads } from "./comment-threads.js";
 import { root } from "./place.js";
 
 const panel = root.querySelector("#comments");

@@ -1,11 +1,10 @@
 // Keeps the threads equal to those of the server (web/files/documents/_comments.py).
 
 import { postJson, request } from "../core/http.js";
+import { newId } from "../core/ids.js";
 import { documentUrl, guestValues, isGuest } from "./place.js";
 
 const RETRY_MS = 3_000;
-
-export const newId = () => [...crypto.getRandomValues(new Uint32Array(4))].map((each) => each.toString(36)).join("");
 
 // The server recognizes a guest's own comments by it.
 function guestSecret() {

@@ -3,6 +3,7 @@
 import { Drafts } from "../core/drafts.js";
 import { shortcutKey, trc } from "../core/i18n.js";
 import { postJson } from "../core/http.js";
+import { newId } from "../core/ids.js";
 import { showNotice } from "../core/notice.js";
 import { showName } from "./file-actions.js";
 import { isGuest, root, storageKey } from "./place.js";
@@ -81,7 +82,7 @@ function followRefusals(shared) {
   }
 
   shared.on("refused", async ({ reason, text }) => {
-    const refusal = { key: String(Math.random()), reason, text };
+    const refusal = { key: newId(), reason, text };
     refused.save(refusal.key, { reason, text });
     waiting.push(refusal);
     show();

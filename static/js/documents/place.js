@@ -2,6 +2,7 @@
 
 import { Drafts } from "../core/drafts.js";
 import { userName } from "../core/http.js";
+import { newId } from "../core/ids.js";
 import { persisting, upload } from "../core/upload.js";
 
 export const root = document.querySelector("[data-document]");
@@ -38,7 +39,7 @@ export const files = {
   url: (path) => documentUrl("picture", { path }),
   link: (path) => documentUrl("link", { path }),
   async store(file) {
-    const url = documentUrl("picture", { name: file.name ?? "", upload: crypto.getRandomValues(new Uint32Array(4)).join("x") });
+    const url = documentUrl("picture", { name: file.name ?? "", upload: newId() });
     const response = await persisting(() => upload(url, file));
     return (await response.json()).path;
   },

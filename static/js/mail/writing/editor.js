@@ -1,5 +1,6 @@
 // The editor for text with formatting, in messages and signatures.
 
+import { newId } from "../../core/ids.js";
 import "../../../vendor/dompurify/purify.min.js";
 import Squire from "../../../vendor/squire/squire.mjs";
 import { findAll } from "./elements.js";
@@ -98,8 +99,7 @@ export class Editor extends Squire {
 
   /** Return the address of a new image in the message. @param {Blob} file */
   #addImage(file) {
-    const id = [...crypto.getRandomValues(new Uint8Array(16))].map((byte) => byte.toString(16).padStart(2, "0")).join("");
-    const name = file.type.replace("image/", `${id}.`);
+    const name = file.type.replace("image/", `${newId()}.`);
     this.images.set(name, { file });
     return `cid:${name}`;
   }
