@@ -106,6 +106,9 @@ export class Grid {
     this.#actions = actions;
     new MutationObserver(() => this.#drawn()).observe(root, { childList: true, subtree: true });
     root.addEventListener("keydown", (event) => this.#pressed(event));
+    // No click follows a long press. The touched element has been replaced by then, so its events do not bubble.
+    const preventClick = (end) => this.#isDragging && end.cancelable && end.preventDefault();
+    root.addEventListener("touchstart", ({ target }) => target.addEventListener("touchend", preventClick), { passive: true });
     addEventListener("keyup", ({ key }) => key === "Shift" && this.#drop());
     addEventListener("pagehide", () => this.#saveHours());
     addEventListener("blur", () => this.#drop());
@@ -193,7 +196,6 @@ export class Grid {
     const moved = ({ event, delta, jsEvent }) => {
       // A long press picks an event up, so its menu waits until the finger leaves it at the same place.
       if (jsEvent.pointerType === "touch" && delta && !delta.days && !delta.seconds) {
-        jsEvent.target.addEventListener("touchend", (end) => end.preventDefault(), { once: true }); // No click follows.
         setTimeout(() => this.#actions.showMenu(this.#root.querySelector(`[data-event="${event.id}"]`).parentElement));
       }
       this.#drawnEvents = "";
