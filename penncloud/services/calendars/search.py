@@ -90,14 +90,15 @@ class EventSearch:
             raise BadQuery(tr("This position in the results is invalid."))
         if query.filters or not query.ranges:
             return Found()
-        reads = _Reads() if query.shared is None else query.shared.setdefault(FEATURE, _Reads())
+        shared = {} if query.shared is None else query.shared
+        reads: _Reads = shared.setdefault(FEATURE, _Reads())
         async with reads.turn:
             if reads.views is None:
                 seen, person = await both(self._calendars.of(user), self._common.people.get(user))
-                reads.views = [
+                views = [
                     each.require(Read) for each in seen if each.can_read and each.collection.count
                 ]
-                reads.zone = person.zone
+                reads.views, reads.zone = views, person.zone
             return await self._page(reads, query, limit, int(after or 0), kind)
 
     async def _page(
