@@ -16,10 +16,23 @@ if (sidebar()) {
   addEventListener("pagehide", () => sidebar() && saveScroll(scrollKey(), sidebar()));
 }
 
-// A tap on the dimmed page only closes the drawer or menu.
+// The open drawer would cover what has the focus.
+addEventListener("keyup", ({ key, target }) => key === "Tab" && !(/** @type {Element} */ (target).closest("[popover]")) && close());
+
+// A tap or click on the dimmed page only closes the drawer or menu.
 let isClosing = false;
-addEventListener("pointerdown", ({ target, pointerType }) => {
-  const front = document.querySelector(".menu:popover-open") ?? document.querySelector("#drawer:popover-open");
-  isClosing = pointerType === "touch" && Boolean(front) && !(/** @type {Element} */ (target).closest(`.menu, #${front?.id}`));
+addEventListener("pointerdown", (event) => {
+  const menu = event.pointerType === "touch" ? document.querySelector(".menu:popover-open") : null;
+  const front = menu ?? document.querySelector("#drawer:popover-open");
+  isClosing = Boolean(front) && !(/** @type {Element} */ (event.target).closest(`.menu, #${front?.id}`));
+  if (isClosing) {
+    event.stopPropagation();
+  }
 }, true);
 addEventListener("touchend", (event) => isClosing && event.cancelable && event.preventDefault(), true);
+addEventListener("click", (event) => {
+  if (isClosing && event.detail) {
+    event.preventDefault();
+    event.stopImmediatePropagation();
+  }
+}, true);

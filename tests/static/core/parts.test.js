@@ -26,6 +26,19 @@ test("a right click opens the menu of its row, and keys choose from it", async (
   assert.ok(!menu.matches(":popover-open"));
 });
 
+test("nothing behind the open drawer is clicked, or has the focus", async (t) => {
+  const tab = await pageWith(t, '<input type="checkbox" id="behind">');
+  const [drawer, behind] = [await tab.find("#drawer"), await tab.find("#behind")];
+  drawer.showPopover();
+  tab.fire(behind, "pointerdown", {}, "MouseEvent");
+  tab.fire(behind, "click", { detail: 1 }, "MouseEvent");
+  assert.ok(!behind.checked);
+  drawer.showPopover();
+  behind.focus();
+  tab.fire(behind, "keyup", { key: "Tab" }, "KeyboardEvent");
+  assert.ok(!drawer.matches(":popover-open"));
+});
+
 test("a dialog begins in its first field, and a date is shown in words", async (t) => {
   const tab = await pageWith(t, '<dialog><button>Close</button><input readonly><input type="date" id="day"></dialog>');
   tab.document.querySelector("main dialog").showModal();
