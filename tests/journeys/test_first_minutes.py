@@ -68,6 +68,7 @@ class FirstMinutesJourney(Journey):
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         menu = page.get_by_role("button", name="Menu", exact=True)
         menu.click()
+        expect(page.get_by_role("link", name="PennCloud")).to_be_visible()
         sections.get_by_role("link", name="Groups").click()
         page.get_by_text("New group").click()
         self.check_page(admin)

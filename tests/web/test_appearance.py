@@ -64,7 +64,7 @@ class AppearanceTests(ApiCase):
         self.assertIn("PennCloud", (await visitor.get("/forgot")).text)
         self.assertEqual((await self.save(logo=_wide_logo("red"))).status, 303)
         address = re.search('/icons/logo[^"]+', (await self.console.get("/")).text)[0]
-        self.assertEqual(Image.open(BytesIO((await visitor.get(address)).body)).size, (288, 96))
+        self.assertEqual(Image.open(BytesIO((await visitor.get(address)).body)).size, (256, 96))
         await self.save(colour="#006600")
         self.now += KEPT_S
         page = (await visitor.get("/forgot")).text
@@ -83,10 +83,18 @@ class AppearanceTests(ApiCase):
     async def test_white_logo_gets_a_dark_background_and_all_can_be_reset(self):
         await self.save(logo=_wide_logo("white"))
         logo = Image.open(BytesIO((await self.console.get("/icons/logo.png")).body))
-        self.assertLess(logo.convert("L").getpixel((144, 48)), 80)
+        for place in ((144, 48), (2, 48), (48, 2)):  # in a gap, and in the margin
+            self.assertLess(logo.convert("L").getpixel(place), 80)
         await self.save(name=" ", remove_logo="1", standard_colour="1")
         self.assertEqual(self.cloud.settings.appearance, STANDARD)
         self.assertEqual((await self.console.get("/icons/logo.png")).status, 404)
+
+    async def test_the_drawer_and_the_hints_about_the_app_have_the_name(self):
+        await self.save()
+        for path in ("/account/phone", "/share", "/notifications/settings"):
+            page = (await self.console.get(path)).text
+            self.assertNotIn("PennCloud", page, path)
+            self.assertIn(escape(_NAME), re.search('(?s)id="drawer".*?<nav', page)[0])
 
     async def test_refusal_names_its_cause_and_changes_nothing(self):
         for fields, cause in (
@@ -110,6 +118,7 @@ class AppearanceTests(ApiCase):
             "&lt;this&gt;",
             "&lt;Club&gt;",
             "#990000",
+            "max-height: 32px",
             'href="https://cloud.test/a?b&amp;c"',
             f"cid:{parts['image/png']['content-id'][1:-1]}",
         ):

@@ -36,6 +36,7 @@ _PICTURE: Final = (2048, 2048)
 _SMALL_PORTRAIT: Final = (128, 128)
 _LARGE_PORTRAIT: Final = (512, 512)
 _LOGO: Final = (480, 96)
+_LOGO_MARGIN: Final = 8
 _WHITE_LOGO: Final = 230  # its mean brightness, of 255
 # The side of each icon, and of the logo in it. Phones cut a circle out of the maskable one.
 _ICONS: Final = {
@@ -187,6 +188,8 @@ def _encode_portrait(image: Image.Image, profile: bytes) -> bytes:
 
 
 def _encode_logo(image: Image.Image) -> bytes:
+    is_transparent = image.getchannel("A").getextrema()[0] == 0
+    margins = 2 * _LOGO_MARGIN if is_transparent else 0
     image = image.crop(image.getbbox())  # without transparent margins
     # A logo gets a background, so that it shows on light and dark pages. A white one needs a dark one.
     brightness = ImageStat.Stat(image.convert("L"), image.getchannel("A")).mean[0]
@@ -194,9 +197,8 @@ def _encode_logo(image: Image.Image) -> bytes:
 
     def encode(box: tuple[int, int], side: int = 0) -> bytes:
         logo = ImageOps.contain(image, box, Image.Resampling.LANCZOS)
-        plain = Image.new(
-            "RGB", (side, side) if side else logo.size, (43, 52, 68) if is_white else "white"
-        )
+        size = (side, side) if side else (logo.width + margins, logo.height + margins)
+        plain = Image.new("RGB", size, (43, 52, 68) if is_white else "white")
         plain.paste(
             logo, ((plain.width - logo.width) // 2, (plain.height - logo.height) // 2), logo
         )
@@ -205,7 +207,8 @@ def _encode_logo(image: Image.Image) -> bytes:
         return output.getvalue()
 
     icons = {name: encode((inner, inner), side) for name, (side, inner) in _ICONS.items()}
-    return msgspec.msgpack.encode({"logo.png": encode(_LOGO), **icons})
+    whole = encode((_LOGO[0] - margins, _LOGO[1] - margins))
+    return msgspec.msgpack.encode({"logo.png": whole, **icons})
 
 
 def _encode(image: Image.Image, profile: bytes = b"") -> bytes:

@@ -103,7 +103,8 @@ class Sender(PushSender):
         await self._common.throttle.check(_TESTS, user)
         await self._common.throttle.add(_TESTS, user)
         text = tr("Push messages reach this device.")
-        test = Notification("test", "", "PennCloud", text, "/account/push", user, self._now())
+        title = self._common.settings.appearance.name
+        test = Notification("test", "", title, text, "/account/push", user, self._now())
         try:
             await self._post(device, await self._translated(user, shortened(test)), None)
         except PushFailed as error:

@@ -32,13 +32,14 @@ _T = TypeVar("_T")
 
 def _letter(text: str, appearance: Appearance, *, has_logo: bool) -> str:
     """Return a text as HTML, below the organisation's logo and name."""
-    logo = f'<img src="cid:{_LOGO_ID}" alt="" height="32" style="vertical-align: middle"> '
+    style = "max-height: 32px; vertical-align: middle"  # Webmail overrides the attribute.
+    logo = f'<img src="cid:{_LOGO_ID}" alt="" height="32" style="{style}"> '
     head = f"font-size: 18px; padding-bottom: 12px; border-bottom: 3px solid {appearance.colour}"
     body = _LINK.sub(rf'<a href="\1" style="color: {appearance.fill}">\1</a>', escape(text))
     return (
         '<div style="max-width: 600px; font-family: sans-serif; line-height: 1.5">'
         f'<p style="{head}">{logo if has_logo else ""}<b>{escape(appearance.name)}</b></p>'
-        f'<p dir="auto">{"<br>".join(body.splitlines())}</p></div>'
+        f'<p dir="auto" style="word-break: break-word">{"<br>".join(body.splitlines())}</p></div>'
     )
 
 
