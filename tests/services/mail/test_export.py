@@ -99,6 +99,15 @@ class ExportTests(ImportTestCase):
         self.assertEqual((first.get_flags(), second.get_flags()), ("ROF", "O"))
         self.assertEqual((first["X-Mozilla-Status"], first["X-Mozilla-Keys"]), ("0005", "work"))
 
+    async def test_labels_with_commas_in_their_keywords_return_whole(self):
+        labels = self.world.mail.mailbox("alice").label_list
+        flags = frozenset([(await labels.create(x)).keyword for x in ("Smith, Ann", "保险")])
+        await add(self.world, "alice", "inbox", letter("a"), flags=flags)
+        await self.export_and_import()
+        self.assertEqual([each.flags for each in await self.messages()], [flags])
+        exported = json.loads((await self.export() / "settings.json").read_text())
+        self.assertEqual([each["name"] for each in exported["labels"]], ["Smith, Ann", "保险"])
+
     async def test_names_of_folders_are_safe_paths(self):
         names = ["../..", "a:b", "a?b", "Lab", "lab/2026", "Größe/cur/x", "NUL", "ü" * 200]
         for number, name in enumerate(names):

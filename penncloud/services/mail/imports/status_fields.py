@@ -86,12 +86,15 @@ def status_flags(fields: Mapping[str, str]) -> frozenset[str]:
         if valid.fullmatch(fields.get(name, "-"))
     )
     status, status2 = _bits(fields, "x-mozilla-status"), _bits(fields, "x-mozilla-status2")
-    keywords = f"{fields.get('x-keywords', '')} {fields.get('x-mozilla-keys', '')}"
+    # Commas can separate the words of X-Keywords, but the keywords of Thunderbird's tags can contain them.
+    tags = set(fields.get("x-mozilla-keys", "").split())
+    others = set(fields.get("x-keywords", "").split()) - tags
+    keywords = tags.union(word for each in others for word in each.split(","))
     return (
         frozenset(flag for letter, flag in _LETTERS.items() if letter in letters)
         | {flag for bit, flag in _MOZILLA_STATUS.items() if status & bit}
         | {flag for bit, flag in _MOZILLA_STATUS2.items() if status2 & bit}
-        | as_keywords(word for word in re.split(r"[\s,]+", keywords) if not word.startswith("\\"))
+        | as_keywords(word for word in keywords if not word.startswith("\\"))
     )
 
 
