@@ -5,13 +5,16 @@ import json
 import re
 
 from attrs import evolve
+from msgspec.structs import replace
 
 from penncloud.services.mail import filter_runs
+from penncloud.services.mail.conversations import index
+from penncloud.services.mail.conversations.lists import Conversations
 from penncloud.services.mail.leaving import MailTransfer
 from penncloud.services.mail.mailbox import labels, views
 from penncloud.services.mail.mailbox.cells import DELETED, FLAGGED, SEEN
 from penncloud.services.mail.mailbox.labels import LABELS
-from penncloud.services.mail.settings.mail_settings import read_settings
+from penncloud.services.mail.settings.mail_settings import SETTINGS, read_settings
 from tests.harness.costs import count_reads
 from tests.web.mail.test_mail import MailCase
 
@@ -111,6 +114,26 @@ class LabelTests(OrganizingCase):
             action="unlabel", label="taxes", messages=[["inbox", 2]], conversations=2
         )
         self.assertEqual(await self.tags(), [])
+
+    async def test_the_upkeep_adds_labels_to_conversations_that_0_5_has_indexed(self):
+        await self.add(1, "taxes")
+        await self.add(2, head="In-Reply-To: <1@x>")
+        await self.page("/mail")
+        row = self.box.row.index
+        for each in await row.page(index._PARTS, 10):
+            await row.put(each.column, {"inbox": replace(each.value["inbox"], labels={})})
+        old = await row.get(index._STATE)
+        await row.put(index._STATE, index.Progress(old.created, old.version, old.last_uids))
+        self.assertEqual(await self.tags("/mail/inbox"), [])
+        await Conversations(self.box, self.box.row.jobs).keep_up()
+        self.assertEqual(await self.tags("/mail/inbox"), ["Taxes"])
+        self.assertIn("2 messages, 2 unread", await self.page("/mail/inbox"))
+
+    async def test_a_tag_whose_name_was_not_guessed_gets_it_when_the_user_types_it(self):
+        await self.add(1, "&xevpxa-", "a_b")
+        for name in ("工作", "A/b"):
+            await self.save("labels", name=name)
+        self.assertEqual([x.title for x in await self.box.labels()], ["工作", "A b", "A/b"])
 
     async def test_a_renamed_label_keeps_its_keyword(self):
         await self.add(1, "taxes")
@@ -254,6 +277,21 @@ class FilterTests(OrganizingCase):
         self.assertEqual((await self.box.get("inbox", 1)).flags, {"$label2"})
         settings = await read_settings(self.box)
         self.assertEqual(settings.without_targets(["x@example.org"]), settings)
+
+    async def test_filters_keep_their_labels_when_0_5_rewrites_the_settings(self):
+        for text, label in (("ann", "A"), ("alice", "B"), ("ben", "C"), ("ben", "D")):
+            await self.save("filters", field="from", text=text, label=label)
+        old = await read_settings(self.box)
+        filters = [replace(each, labels=()) for each in old.filters[1:]]
+        await self.box.row.write([SETTINGS.put(replace(old, filters=filters))])
+        await self.write(self.alice, to="bob", subject="Hi", text="Hi")
+        self.assertEqual((await self.box.get("inbox", 1)).flags, {"b"})
+        for deleted, left in (("c", ["b", "", "d"]), ("d", ["b", "", ""]), ("b", ["", "", ""])):
+            await self.complete(action="delete-label", label=deleted)
+            filters = (await read_settings(self.box)).filters
+            self.assertEqual(["".join(each.labels) for each in filters], left)
+        await self.write(self.alice, to="bob", subject="Again", text="Hi")
+        self.assertEqual((await self.box.get("inbox", 2)).flags, set())
 
     async def test_a_filter_like_a_message_has_its_list_or_sender(self):
         await self.add(1)

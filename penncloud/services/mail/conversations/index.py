@@ -19,8 +19,8 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.scheduling.long_work import Pace, chunks
-from penncloud.services.base.concurrency import gather
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import (
     HEX,
     TEXT,
@@ -48,6 +48,7 @@ from penncloud.services.mail.mailbox.cells import (
 )
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.keywords import label_keywords
+from penncloud.services.mail.mailbox.listings import read_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation
 
@@ -56,6 +57,8 @@ NEWEST_MEMBERS: Final = 6
 _MAX_CHECKSUMS: Final = 100
 # Labels of a part's older messages that its row shows.
 _MAX_LABELS: Final = 20
+# The newest messages of a folder with one label that get it in an index of 0.5.
+_MAX_RELABELLED: Final = 2000
 # Operations of a step, and the most that a message needs if it is added or removed, and if it is marked.
 _OPERATIONS: Final = 250
 _PER_MOVED: Final = 5
@@ -136,11 +139,13 @@ class Progress(msgspec.Struct, frozen=True):
     """The index has the log up to `version`, and the messages of each folder up to its last UID.
 
     `created` is that of the inbox, which changes with a restore. 0: the index has to be emptied first.
+    Servers of 0.5 drop `has_labels`, as they drop the labels of the parts that they write.
     """
 
     created: int = 0
     version: int = 0
     last_uids: dict[str, int] = {}
+    has_labels: bool = False
 
     def has_log(self, folders: Sequence[FolderStatus]) -> bool:
         return self.created == _created(folders) and self.version >= _modseq(folders)
@@ -284,6 +289,30 @@ class ConversationIndex:
             room = None
         return False
 
+    async def restore_labels(self) -> None:
+        """Index the messages with labels again, if a server of 0.5 has made a step."""
+        progress = await self._row.get(_STATE)
+        if progress is None or progress.has_labels:
+            return
+        mailbox = self._mailbox
+        for folder_id, listing in (await read_listings(mailbox, await mailbox.folders())).items():
+            async for flag, uids in paced(mailbox.environment, listing.by_flag.items()):
+                if label_keywords([flag]):
+                    async for some in mailbox.batches(uids[-_MAX_RELABELLED:], MESSAGES_PER_STEP):
+                        await self._index_again(folder_id, some)
+        await self._row.update(
+            _STATE, lambda old: old and msgspec.structs.replace(old, has_labels=True)
+        )
+
+    @retry_on_conflict
+    async def _index_again(self, folder_id: str, uids: Sequence[int]) -> None:
+        state = await self._row.read(_STATE)
+        progress = state.value or Progress()
+        step = _Step(progress.version, progress.last_uids, Pace(self._mailbox.environment))
+        await self._read_marked(step, folder_id, uids)
+        if operations := await self._operations(step):
+            await self._row.mutate([*state.replace(progress), *operations])
+
     async def _step(
         self, folders: Sequence[FolderStatus], wanted: Sequence[FolderStatus], room: int | None
     ) -> bool:
@@ -306,7 +335,7 @@ class ConversationIndex:
                 if await self._read_changed(step, log):
                     step.version = max(step.version, _modseq(folders))
                     is_complete = await self._read_added(step, wanted)
-                new = Progress(old.created, step.version, step.last_uids)
+                new = Progress(old.created, step.version, step.last_uids, old.has_labels)
                 operations, threads = await self._operations(step), step.threads
         if operations or new != old:
             result = await self._row.mutate([*state.replace(new), *operations])
@@ -329,7 +358,9 @@ class ConversationIndex:
         """Return the deletion of some cells, and after the last ones the progress of an empty index."""
         page = await self._row.page(_ALL_BUT_STATE, _OPERATIONS, max_value=0)
         version = max(_modseq(folders), await self._mailbox.row.get(CHANGE_START, 0))
-        progress = Progress() if page.more else Progress(_created(folders), version)
+        progress = (
+            Progress() if page.more else Progress(_created(folders), version, has_labels=True)
+        )
         return progress, [each.delete() for each in page]
 
     async def _read_changed(self, step: _Step, log: Records[int, Change]) -> bool:
@@ -345,12 +376,16 @@ class ConversationIndex:
                 break
             step.room, step.version = step.room - needed, logged.version
             step.messages |= {(change.folder, uid): None for uid in change.deleted}
-            last_uid = step.last_uids.get(change.folder, 0)
-            marked[change.folder] += (uid for uid in change.changed if uid <= last_uid)
+            marked[change.folder] += change.changed
         for folder_id, uids in marked.items():
-            async for known, entry in self._mailbox.messages(folder_id, uids):
-                step.messages[folder_id, known.uid] = _Indexed.of(known.uid, known.flags, entry)
+            await self._read_marked(step, folder_id, uids)
         return not has_more
+
+    async def _read_marked(self, step: _Step, folder_id: str, uids: Sequence[int]) -> None:
+        """Add those of some messages to a step that the index has already."""
+        indexed = [uid for uid in uids if uid <= step.last_uids.get(folder_id, 0)]
+        async for known, entry in self._mailbox.messages(folder_id, indexed):
+            step.messages[folder_id, known.uid] = _Indexed.of(known.uid, known.flags, entry)
 
     async def _read_added(self, step: _Step, wanted: Sequence[FolderStatus]) -> bool:
         """Add new messages to a step. Return whether these are all."""
@@ -386,7 +421,7 @@ class ConversationIndex:
             messages.items(), columns, found, strict=True
         ):
             step.threads.update(each.thread for each in (old, new) if each is not None)
-            if old != new:
+            if old != new or (new and new.labels):  # Its part can have lost them.
                 operations.append(_put_or_delete(column, new))
                 for each, sign in ((old, -1), (new, 1)):
                     if each is not None:

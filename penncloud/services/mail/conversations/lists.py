@@ -216,6 +216,8 @@ class Conversations:
         """Continue the index if there is one, before the log of changes expires."""
         if await self.group_more():
             await self._request_job()
+        else:
+            await self._index.restore_labels()
 
     async def group_more(self) -> bool:
         """Continue the index for a while, if there is one. Return whether more remains to be done."""

@@ -52,7 +52,7 @@ from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.threads import Threads, stop_threading, uids_of
 from penncloud.store.table import AppendCell, Conflict, SubOperation
 
-# Messages that one mutation changes.
+# Messages that one mutation changes. Moving so many out of Junk can take all of its operations.
 FLAGS_PER_MUTATION: Final = 80
 ENTRIES_PER_MUTATION: Final = 19
 

@@ -96,6 +96,9 @@ class LabelList:
         def add(old: list[Label]) -> list[Label]:
             if any(each.is_named(name) for each in old):
                 return old
+            if tag := next((each for each in old if _is_misnamed(each, name)), None):
+                named = Label(tag.keyword, name, tag.colour if colour is None else colour)
+                return [named if each == tag else each for each in old]
             if len(old) >= MAX_LABELS:
                 raise BadLabel(tr("a mailbox can have at most {limit} labels", limit=MAX_LABELS))
             keyword = _unused_keyword(name, old)
@@ -150,6 +153,12 @@ class LabelList:
 def _label_for(keyword: str) -> Label:
     name = "" if keyword in _STANDARD else name_for(keyword)[:MAX_LABEL_CHARS]
     return Label(keyword, name, _colour_for(keyword))
+
+
+def _is_misnamed(label: Label, name: str) -> bool:
+    """Return whether a label is an app's tag with this name, which could not be decoded."""
+    is_its_tag = label.keyword == keyword_for(name) and not name.isascii()
+    return is_its_tag and "&" in label.name and label.name == _label_for(label.keyword).name
 
 
 def _colour_for(keyword: str) -> int:

@@ -102,6 +102,23 @@ def apply_filters(filters: Iterable[Filter], summary: Summary, delivered_to: str
     return Actions(folder, frozenset(flags), tuple(forward_to))
 
 
+def with_labels_of(earlier: Iterable[Filter], filters: Iterable[Filter]) -> list[Filter]:
+    """Return the filters, each with the labels of the earlier one that has its conditions."""
+
+    def key(rule: Filter) -> tuple[object, ...]:
+        return tuple((each.field, each.test, each.text) for each in rule.conditions)
+
+    labels: dict[object, list[tuple[str, ...]]] = {}
+    for each in earlier:
+        labels.setdefault(key(each), []).append(each.labels)
+    return [
+        msgspec.structs.replace(each, labels=left.pop(0))
+        if (left := labels.get(key(each)))
+        else each
+        for each in filters
+    ]
+
+
 def matches(rule: Filter, summary: Summary, delivered_to: str) -> bool:
     return _Message(summary, delivered_to).matches(rule)
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
 import msgspec
 from attrs import evolve, frozen
 from msgspec.structs import replace
 
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import BYTES, Layout, json_of
 from penncloud.services.base.rights import Edit, Read
@@ -18,7 +19,13 @@ from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.message.summary import Summary
-from penncloud.services.mail.settings.filters import NO_ACTIONS, Actions, Filter, apply_filters
+from penncloud.services.mail.settings.filters import (
+    NO_ACTIONS,
+    Actions,
+    Filter,
+    apply_filters,
+    with_labels_of,
+)
 from penncloud.store.table import SubOperation
 
 MAX_FILTERS: Final = 100
@@ -110,19 +117,37 @@ SETTINGS: Final = MAILBOX_ROWS.column(
     "settings", _AS_JSON, "filters, forwarding, vacation reply, name and signature"
 )
 _AS_STORED: Final = Layout().column("settings", BYTES, "the same cell, for a condition on it")
+# Servers of 0.5 drop the labels of filters whenever they write the settings, also for the spam filter.
+LABELLING_FILTERS: Final = MAILBOX_ROWS.column(
+    "settings-filters", json_of(list[Filter]), "a copy of the filters, if some of them add labels"
+)
 _IMAGE_SENDERS: Final = MAILBOX_ROWS.column(
     "image-senders", json_of(list[str]), "the senders whose remote images are always shown"
 )
 
 
+def whole_settings(stored: MailSettings | None, copies: Sequence[Filter] | None) -> MailSettings:
+    """Return the settings for the values of `SETTINGS` and `LABELLING_FILTERS`."""
+    if stored and copies and not any(each.labels for each in stored.filters):
+        return replace(stored, filters=with_labels_of(copies, stored.filters))
+    return stored or MailSettings()
+
+
 async def read_settings(mailbox: Mailbox[Read]) -> MailSettings:
-    return await mailbox.row.get(SETTINGS) or MailSettings()
+    stored, copies = await mailbox.row.read_many((SETTINGS, LABELLING_FILTERS))
+    return whole_settings(stored.value, copies.value)
 
 
+@retry_on_conflict
 async def change_settings(
     mailbox: Mailbox[Edit], change: Callable[[MailSettings], MailSettings]
 ) -> None:
-    await mailbox.row.update(SETTINGS, lambda old: change(old or MailSettings()))
+    stored, copies = await mailbox.row.read_many((SETTINGS, LABELLING_FILTERS))
+    new = change(whole_settings(stored.value, copies.value))
+    if new is not stored.value:
+        labelling = new.filters if any(each.labels for each in new.filters) else None
+        copying = [] if labelling == copies.value else copies.replace(labelling)
+        await mailbox.row.write([*stored.replace(new), *copying])
 
 
 @frozen
@@ -135,9 +160,13 @@ class KnownSettings:
 
     @staticmethod
     async def read(mailbox: Mailbox[Read]) -> KnownSettings:
-        if stored := await mailbox.row.get(_AS_STORED):
-            return KnownSettings(_AS_JSON.decode(stored), _AS_STORED.if_value(stored), len(stored))
-        return _NOT_SET
+        stored, copies = await mailbox.row.read_many((_AS_STORED, LABELLING_FILTERS))
+        if not (value := stored.value):
+            return _NOT_SET
+        # Settings whose labels were dropped have the same value as those whose labels were removed.
+        condition = stored.if_unchanged() if copies else _AS_STORED.if_value(value)
+        settings = whole_settings(_AS_JSON.decode(value), copies.value)
+        return KnownSettings(settings, condition, stored.size + copies.size)
 
 
 _NOT_SET: Final = KnownSettings(MailSettings(), SETTINGS.if_missing(), 0)

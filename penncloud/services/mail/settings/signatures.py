@@ -23,7 +23,13 @@ from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message import html, plain_text
-from penncloud.services.mail.settings.mail_settings import SETTINGS, MailSettings, change_settings
+from penncloud.services.mail.settings.mail_settings import (
+    LABELLING_FILTERS,
+    SETTINGS,
+    MailSettings,
+    change_settings,
+    whole_settings,
+)
 
 MAX_SIGNATURE_CHARS: Final = 2_000
 MAX_HTML_CHARS: Final = 20_000
@@ -93,8 +99,8 @@ class Signatures:
 
 async def read_with_signatures(mailbox: Mailbox[Read]) -> tuple[MailSettings, Signatures]:
     """Return the settings and the signatures, with one read."""
-    slots = await mailbox.row.read_many((SETTINGS, _SIGNATURES))
-    settings, stored = slots[0].value_or(MailSettings()), slots[1].value_or(_Stored())
+    slots = await mailbox.row.read_many((SETTINGS, LABELLING_FILTERS, _SIGNATURES))
+    settings, stored = whole_settings(slots[0].value, slots[1].value), slots[2].value_or(_Stored())
     is_current = stored.main.text == settings.signature
     main = stored.main if is_current else Signature.from_text(settings.signature)
     return settings, Signatures(main, stored.by_address)
