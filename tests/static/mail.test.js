@@ -98,6 +98,20 @@ test("the next message opens after archiving, and Back finds an archived one", a
   await showsOnlyList(tab);
 });
 
+test("an archived message stays among the starred ones, but a deleted one leaves at once", async (t) => {
+  const tab = await openInbox(t, ["One", "Two"]);
+  await tab.write("«Select all»");
+  await tab.click(await tab.find("#list .head [value=starred]"));
+  await openFolder(tab, "Starred");
+  await hasRows(tab, "Two", "One");
+  const counts = [];
+  tab.route(/\/mail\/change$/, (_, send) => counts.push(tab.all(SUBJECTS).length) && send());
+  await tab.write("«Select “Two”»e");
+  await tab.find('.message-row:not([inert]) a[href="/mail/archive/1"]');
+  await tab.write("«Select “Two”»#");
+  await eventually(() => assert.deepEqual(counts, [2, 1]));
+});
+
 test("another tab has moved the message", async (t) => {
   const tab = await openInbox(t, ["One", "Two", "Three", "Four"]);
   const end = tab.route(/\/mail\/change$/, async ({ url, headers, body }, send) => {

@@ -7,7 +7,7 @@ import { act, allAnswered, showNotice } from "../core/notice.js";
 import { choiceAt, choiceOfRows, isChoiceKnown, selection, turns } from "./choice.js";
 import { describeLabelling, labelEffect, watchLabelMenu } from "./labels.js";
 import { chooseTime } from "./later.js";
-import { describeChange, successorOf } from "./list-logic.js";
+import { describeChange, staysInView, successorOf } from "./list-logic.js";
 import { currentRow, focusRow, focusedRow, list, pathOf, rowWith, rows } from "./list.js";
 import { closeMessage, openRow } from "./navigation.js";
 import { all, find, focusedIn, folderOf, get, mailUrl, messageAt, on } from "./page.js";
@@ -48,24 +48,29 @@ function returnTo({ dataset: { id, thread } }, wasOpen) {
   }, { once: true });
 }
 
-/** Take rows out of the list. The user goes on with the next one. @param {Choice} choice @returns {Effect} */
-function removalOf(choice) {
+/**
+ * Take rows out of the list. Those that still belong to it wait for their new addresses. The user goes on with the next one.
+ * @param {Choice} choice @returns {Effect}
+ */
+function removalOf(choice, target = "") {
   const [url, wasOpen, removed] = [list.url(), includesOpen(choice), choice.rows];
   const gaps = removed.map(() => document.createComment("")); // They keep the places of the rows.
+  const staying = removed.filter((row) => staysInView(url.slice(mailUrl.length), target, row.matches(".unread")));
   const first = wasOpen ? currentRow() : removed[0];
   function apply() {
     const isOpen = includesOpen(choice);
     const left = isOpen ? currentRow() : focusedRow() ?? removed[0];
-    const next = left && removed.includes(left) ? successorOf(rows(), left, removed) : undefined;
-    removed.forEach((row, index) => row.replaceWith(gaps[index]));
+    const next = left && removed.includes(left) ? successorOf(rows(), left, [...removed, ...all(".message-row[inert]")]) : undefined;
+    removed.forEach((row, index) => (staying.includes(row) ? row.toggleAttribute("inert", true) : row.replaceWith(gaps[index])));
     if (isOpen) {
       openRow(next, { replace: true });
-    } else if (focusedIn("#list .head, #delete-forever, .menu") || document.activeElement === document.body) {
+    } else if (focusedIn("#list .head, #list [inert], #delete-forever, .menu") || document.activeElement === document.body) {
       focusRow(next);
     }
   }
   function revert() {
     removed.forEach((row, index) => gaps[index].replaceWith(row));
+    staying.forEach((row) => row.removeAttribute("inert"));
     list.invalidate(url);
     if (first && url === list.url()) {
       returnTo(first, wasOpen);
@@ -96,7 +101,7 @@ function effectOf(action, choice) {
   if (action.label) {
     return labelEffect(action, { rows: choice.rows, isOpen: includesOpen(choice) });
   }
-  return ["move", "delete"].includes(action.action) ? removalOf(choice) : markingOf(choice, action.action);
+  return ["move", "delete"].includes(action.action) ? removalOf(choice, action.target) : markingOf(choice, action.action);
 }
 
 /** Add or remove the star of a row, or without one that of the open message. @param {Row | null} [row] */
@@ -169,7 +174,7 @@ async function snooze({ dataset }, choice) {
   }
   const time = await chooseTime(dataset.snooze);
   selection.clear();
-  actOnList("stays" in dataset ? { apply() {}, revert() {} } : removalOf(renewed(choice)), {
+  actOnList("stays" in dataset ? { apply() {}, revert() {} } : removalOf(renewed(choice), "snoozed"), {
     text: trn("{count} message snoozed.", "{count} messages snoozed.", choice.paths.length),
     send: () => postJson(`${mailUrl}/snooze`, { ...fieldsOf(choice), ...time }, { isRepeatable: true }),
     undo: "again" in dataset ? null : (/** @type {{ undo?: object }} */ { undo }) => undo && run(undo),

@@ -11,6 +11,15 @@ export function plainListUrl({ pathname, search }) {
   return query ? `${pathname}?${query}` : pathname;
 }
 
+/**
+ * Return whether a list still has a message after a move. A target with a slash is in another mailbox.
+ * @param {string} view the list's address within its mailbox @param {string} target @param {boolean} isUnread
+ */
+export function staysInView(view, target, isUnread) {
+  const isListed = /^\/unread\b/.test(view) ? isUnread && target !== "snoozed" : /^\/(starred\b|label-)/.test(view);
+  return isListed && !["", "trash", "junk"].includes(target) && !target.includes("/");
+}
+
 /** Return the row that takes the place of `row`. @template T @param {T[]} rows @param {T | undefined} row @param {T[]} removed */
 export function successorOf(rows, row, removed = []) {
   const index = rows.findIndex((each) => each === row);

@@ -22,6 +22,7 @@ const more = get("button", tools);
 function buttonsFor(chosen) {
   /** @type {Record<string, (row: Row) => unknown>} */
   const hasMark = {
+    archive: (row) => folderOf(pathOf(row)) === "archive",
     read: (row) => !row.matches(".unread"),
     unread: (row) => row.matches(".unread"),
     starred: (row) => find("[aria-pressed=true]", row),
@@ -90,8 +91,8 @@ on("toggle", ".menu:not(:popover-open)", (closed) => {
 
 // Swiping does only what can be undone.
 
-const swipeButton = (/** @type {string} */ side) =>
-  find(`#list .head [data-quick][name=to]${side === "start" ? "[value=trash]" : ":not([value=trash])"}`);
+const swipeButton = (/** @type {Row} */ row, /** @type {string} */ side) =>
+  buttonsFor([row]).find((each) => each.matches("[data-quick][name=to]") && each.matches("[value=trash]") === (side === "start")) ?? null;
 
 onSwipe(get("#mail-list"), {
   selector: ".message-row",
@@ -100,12 +101,13 @@ onSwipe(get("#mail-list"), {
     if (offsetPx && !row.dataset.swipe) {
       list.hold(new Promise((resolve) => ["pointerup", "pointercancel"].forEach((type) => addEventListener(type, resolve, { once: true }))));
     }
-    Object.assign(row.dataset, { swipe: offsetPx ? side : "", swipeText: swipeButton(side)?.title ?? "" });
-    row.style.setProperty("--swiped", `${swipeButton(side) ? offsetPx : 0}px`);
+    const button = swipeButton(row, side);
+    Object.assign(row.dataset, { swipe: offsetPx ? side : "", swipeText: button?.title ?? "" });
+    row.style.setProperty("--swiped", `${button ? offsetPx : 0}px`);
   },
   onSwipe(swiped, side) {
     const row = rowWith(keyOf(swiped));
-    pressButton(swipeButton(side), row ? choiceOfRows([row]) : null);
+    pressButton(swipeButton(swiped, side), row ? choiceOfRows([row]) : null);
   },
 });
 
