@@ -37,6 +37,8 @@ class RestoreTests(SynchronousTestCase):
         self.repository = Repository(Path(self.mktemp()))
         self.repository.open_to_write()
         self.addCleanup(self.repository.close)
+        self.label = self.wait(self.mailbox.label_list.create("工作", 3))
+        self.wait(self.mailbox.editor.change_flags("sent", [1], lambda x: x | {self.label.keyword}))
         snapshot = MemorySnapshot(world.table, 3)
         self.manifest = self.wait(
             create_backup(
@@ -84,6 +86,7 @@ class RestoreTests(SynchronousTestCase):
         await self.mailbox.editor.delete_folder(self.work)
         await self.mailbox.editor.delete("inbox", [2])
         await self.mailbox.editor.delete("sent", [1])
+        await self.mailbox.label_list.remove(self.label.keyword)
 
     def test_lost_files_and_mail_return_to_their_places_once(self):
         world, mail = self.world, self.wait(self.mail())
@@ -97,6 +100,7 @@ class RestoreTests(SynchronousTestCase):
             self.wait(world.names("leavy")), ["Größe", "new.txt", "note.txt", "theirs.txt"]
         )
         self.assertEqual(self.wait(self.mail()), mail)
+        self.assertIn(self.label, self.wait(self.mailbox.labels()))
         self.assertEqual({row: world.table.rows()[row] for row in others}, others)
         self.assertEqual(self.restore(), [])
 

@@ -24,6 +24,7 @@ from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.sending.outbox import UnknownRecipients
 from penncloud.services.mail.settings.mail_settings import set_allows_images
+from penncloud.services.mail.settings.signatures import Signature, set_main_signature
 from penncloud.smtp.client import Reply
 from penncloud.store.table import Unavailable
 from tests.services.mail.world import START_S, MailWorld
@@ -102,6 +103,10 @@ class LeavingCase(TestCase):
         for number in range(21):
             await add(world, "bob", lab.id, letter(str(number)))
         await self.bob.editor.copy("inbox", [2], "archive")
+        await self.bob.editor.move("archive", [1], "trash")
+        await self.bob.editor.move("trash", [1], "archive")
+        await self.bob.label_list.create("Taxes")
+        await set_main_signature(self.bob, Signature.from_html("<b>Bob</b>"))
         await self.bob.folder_list.create("Empty")
         await set_allows_images(self.bob, "a@x.org", is_allowed=True)
         await self.mail.aliases.put("solo", ["bob"])

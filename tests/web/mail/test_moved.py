@@ -1,5 +1,6 @@
 """The earlier addresses of a message lead to it."""
 
+from penncloud.services.mail.later.snoozing import snooze
 from penncloud.services.mail.mailbox.editor import ENTRIES_PER_MUTATION
 from penncloud.services.mail.mailbox.former_places import FORMER_PLACES, MAX_FORMER_PLACES
 from tests.web.mail.test_mail import MailCase
@@ -36,13 +37,16 @@ class MovedMessageTests(MailCase):
             await self.deliver_only(b"\r\n")
         own = (await self.box.folder_list.create("Own")).id
         folder, uids = "inbox", range(1, ENTRIES_PER_MUTATION + 1)
+        await self.box.editor.change_flags(folder, uids, frozenset("abcdefgh").union)
         for target in ["junk", own] * MAX_FORMER_PLACES:
             previous = f"/mail/{folder}/{uids[0]}"
             folder, uids = target, [*(await self.box.editor.move(folder, uids, target)).values()]
         for path in ("/mail/inbox/1", previous):
             self.assertEqual(await self.target_of(path), f"/mail/{own}/{uids[0]}")
         self.assertEqual(len(await self.box.row.keys(FORMER_PLACES)), len(uids) * MAX_FORMER_PLACES)
-        await self.box.editor.delete(own, uids)
+        await snooze(self.box, [(own, uid) for uid in uids], self.box.row.now() + 3600)
+        snoozed = await self.box.folder_list.for_purpose("snoozed")
+        await self.box.editor.delete(snoozed.id, range(1, ENTRIES_PER_MUTATION + 1))
         self.assertEqual(await self.box.row.keys(FORMER_PLACES), [])
         self.assertEqual(await self.target_of("/mail/inbox/1"), "/mail")
         self.assertEqual((await self.bob.get("/mail/inbox/1/raw")).status, 404)
