@@ -22,7 +22,7 @@ class OrganizingJourney(MailCase):
         expect(page.locator("#reading .tag")).to_have_text("Money")
 
         sidebar.get_by_role("button", name="New folder").click()
-        page.keyboard.type("Home/Bills\n")
+        page.keyboard.type("Home / Bills\n")
         sidebar.get_by_role("link", name="Bills").click(button="right")
         page.locator("#folder-actions").get_by_role("button", name="Delete").click()
         notice.get_by_role("button", name="Undo").click()

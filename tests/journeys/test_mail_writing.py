@@ -112,6 +112,8 @@ class WritingJourney(Journey):
         paste(editor, {"text/html": "<blockquote>Cold</blockquote>"})
         expect(editor.locator("> *")).to_have_text(["See:", "Plan", "Thaw", "Cold", "!"])
         expect(editor.locator("li, blockquote")).to_have_text(["Thaw", "Cold"])
+        paste(editor, {"text/plain": "\n\tindented"})
+        self.assertRegex(editor.text_content() or "", r"\s{4}indented")
 
     def test_window_stays_while_the_user_goes_elsewhere(self) -> None:
         """Keys after “Compose” are no shortcuts. The message has its signature, and sending can be undone."""

@@ -108,8 +108,21 @@ test("an archived message stays among the starred ones, but a deleted one leaves
   tab.route(/\/mail\/change$/, (_, send) => counts.push(tab.all(SUBJECTS).length) && send());
   await tab.write("«Select “Two”»e");
   await tab.find('.message-row:not([inert]) a[href="/mail/archive/1"]');
-  await tab.write("«Select “Two”»#");
+  await tab.write("«Select “Two”»e«Select “Two”»#");
   await eventually(() => assert.deepEqual(counts, [2, 1]));
+});
+
+test("a label can be typed while the message loads, and the open message follows other apps", async (t) => {
+  const tab = await openInbox(t, ["One"]);
+  const held = tab.hold(/\/mail\/inbox\/1/);
+  await choose(tab, "One");
+  await tab.write("l#zebrx{Backspace}a{Enter}");
+  held.release();
+  await tab.shows("#reading .tag", ["#zebra"]);
+  const other = await tab.user.open("/mail");
+  await other.shows(".message-row .tag", ["#zebra"]);
+  await other.write("js");
+  await tab.find("#changes .star[aria-pressed=true]");
 });
 
 test("another tab has moved the message", async (t) => {

@@ -135,6 +135,9 @@ export function changeMessages(action, choice) {
     changeEverything(action, everything.fields);
     return;
   }
+  if (action.target && choice.paths.every((path) => folderOf(path) === action.target)) {
+    return; // Views and searches offer "Archive" also for archived messages.
+  }
   const text = action.label ? describeLabelling(action) : describeChange(action.action, choice.paths.length, {
     folder: all("#move-menu button").find((each) => each.getAttribute("value") === action.target)?.dataset.name,
     areConversations: choice.rows.some((row) => find(".counted", row)),

@@ -16,7 +16,8 @@ const rowsWithin = (folder) => all("[data-node]", sidebar).filter((row) => isWit
 
 /** @param {{ parent: string, name?: string }} place @param {Folder} [folder] is missing for a new one */
 function edit(place, folder) {
-  const form = ask("folder", folder ? tr("Rename or move") : tr("New folder"), (fields) => save("folders", { ...fields, id: folder?.id ?? "" }));
+  const form = ask("folder", folder ? tr("Rename or move") : tr("New folder"), (fields) =>
+    save("folders", { ...fields, name: fields.name.replace(/\s*\/\s*/g, "/"), id: folder?.id ?? "" }));
   get("select", form).append(...parentsFor(folders(), folder).map(({ id, name }) => new Option(name, id)));
   fill(form, place);
 }

@@ -4,7 +4,7 @@ import { tr } from "../core/i18n.js";
 import { openerOf } from "../core/menu.js";
 import { showNotice } from "../core/notice.js";
 import { checkedState, matchLabels } from "./organizing.js";
-import { all, copyOf, get } from "./page.js";
+import { all, copyOf, find, get } from "./page.js";
 import { addMenu, inOrder, save, sidebar } from "./sidebar.js";
 
 /** @typedef {import("./organizing.js").Label} Label */
@@ -48,7 +48,7 @@ export function describeLabelling(action) {
 
 /** Let the menu label the messages that `choose` returns when it opens. @param {(opener: HTMLElement) => Chosen & { change: (action: Action) => unknown } | null} choose */
 export function watchLabelMenu(choose) {
-  const menu = addMenu("label-menu");
+  const menu = addMenu("label-menu", document.body);
   menu.addEventListener("beforetoggle", (event) => {
     if (/** @type {ToggleEvent} */ (event).newState === "open") {
       const chosen = choose(openerOf(menu) ?? menu);
@@ -59,6 +59,20 @@ export function watchLabelMenu(choose) {
       }
     }
   });
+}
+
+/** Give the menu a key that was pressed before it could open. @param {string} key */
+export function typeIntoLabelMenu(key) {
+  const field = find("#label-menu:popover-open input");
+  if (!(field instanceof HTMLInputElement)) {
+    return;
+  }
+  if (key === "Enter") {
+    field.form?.requestSubmit();
+  } else {
+    field.value = key === "Backspace" ? field.value.replace(/.$/u, "") : field.value + key;
+    field.dispatchEvent(new Event("input"));
+  }
 }
 
 /** @param {HTMLElement} menu @param {HTMLElement[]} holders of the chosen messages' tags @param {(action: Action) => unknown} change */

@@ -66,6 +66,12 @@ export class Turns {
     this.run();
   }
 
+  /** Return whether an action still waits. @param {() => unknown} action */
+  has(action) {
+    this.#dropOutdated();
+    return this.#waiting.some((each) => each.action === action);
+  }
+
   run() {
     if (!this.#isRunning) {
       this.#dropOutdated();

@@ -41,7 +41,7 @@ class MessageList {
   /** @type {Map<string, Listing>} */
   #earlier = new Map();
   #holds = { begun: 0, ended: 0 };
-  /** @type {{ hasMissedRefresh: boolean } | null} While the mouse button is down, new rows could take its click or drag. */
+  /** @type {{ hasMissedRefresh: boolean } | null} While the mouse button is down, new rows or links could take its click or drag. */
   #press = null;
   #shown;
 
@@ -49,7 +49,7 @@ class MessageList {
   constructor(url) {
     this.#shown = this.#createListing(url, document.title, location.pathname);
     on("focusin", ".message-row", (row) => (this.#shown.cursor = keyOf(row)));
-    on("pointerdown", "#list", (_, { pointerType }) => (this.#press = pointerType === "mouse" ? { hasMissedRefresh: false } : null));
+    on("pointerdown", "#list, .mail-folders", (_, { pointerType }) => (this.#press = pointerType === "mouse" ? { hasMissedRefresh: false } : null));
     for (const name of ["pointerup", "drop", "dragend", "contextmenu", "blur"]) {
       addEventListener(name, () => {
         if (this.#press?.hasMissedRefresh) {

@@ -6,7 +6,7 @@ import { request } from "../core/http.js";
 import { leaveTo } from "../core/leaving.js";
 import { loadPage, parsePage } from "../core/navigation.js";
 import { afterActions } from "../core/notice.js";
-import { currentRow, focusRow, list, subjectOf } from "./list.js";
+import { currentRow, focusRow, list, rowWith, subjectOf } from "./list.js";
 import { fitFrames, onSubmit } from "./message-content.js";
 import { all, copyOf, createProblem, find, focusedIn, folderOf, get, mailUrl, on } from "./page.js";
 import { Replies } from "./writing/replies.js";
@@ -136,6 +136,15 @@ onSubmit("#message form[method=post]", async (url, body) => {
   const response = await request(url, { method: "POST", headers: { accept: "text/html" }, body });
   const page = parsePage(await response.text());
   return path === openPath() && (find("#message", page) ? showMessage(page) : leaveTo(response.url));
+});
+
+// An app or a colleague may have marked the open message. The row of a conversation does not tell which one.
+document.addEventListener("mail-list", () => {
+  const row = rowWith(openPath());
+  if (row && isMessageShown() && !find(".counted", row) && !find(".thread", pane)) {
+    get(".labels", pane).replaceChildren(...all(".tag", row).map(copyOf));
+    showStar(get(".star", row).ariaPressed === "true");
+  }
 });
 
 on("toggle", ".thread details", markRead, true);

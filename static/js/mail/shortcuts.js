@@ -5,6 +5,7 @@ import { openMenu } from "../core/menu.js";
 import { isTyping } from "../core/navigation.js";
 import { pressButton, toggleStar } from "./changes.js";
 import { currentChoice, isChoiceKnown, turns } from "./choice.js";
+import { typeIntoLabelMenu } from "./labels.js";
 import { currentRow, focusedRow, list, rows } from "./list.js";
 import { closeMessage, openRow } from "./navigation.js";
 import { find, get } from "./page.js";
@@ -73,3 +74,15 @@ document.addEventListener("keydown", (event) => {
     turns.add(action, isReady);
   }
 });
+
+// While a menu waits for the message, the letters of a name must not archive or delete it.
+document.addEventListener("keydown", (event) => {
+  const isForMenu = (turns.has(SHORTCUTS.l[0]) || turns.has(SHORTCUTS.v[0])) && !isTyping(event);
+  if (isForMenu && event.key === "Escape") {
+    turns.interrupt();
+  } else if (isForMenu && /^(.|Enter|Backspace)$/u.test(event.key) && !event.ctrlKey && !event.metaKey) {
+    event.preventDefault();
+    event.stopPropagation();
+    turns.add(() => typeIntoLabelMenu(event.key), always);
+  }
+}, true);

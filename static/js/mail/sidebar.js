@@ -57,8 +57,8 @@ export function leaveRows(rows) {
   }
 }
 
-/** Add a menu to the page. Outside the sidebar, it stays open when that is replaced. @param {string} id */
-export const addMenu = (id) => document.body.appendChild(copyOf(get(`#${id}-template`)));
+/** Add a menu to the page. Beside the sidebar, it outlasts a new one and keeps the drawer open. @param {string} id */
+export const addMenu = (id, parent = get("#drawer")) => parent.appendChild(copyOf(get(`#${id}-template`)));
 /** Return the row of the sidebar for which a menu was opened. @param {HTMLElement} menu */
 export const rowOf = (menu) => /** @type {HTMLElement} */ (openerOf(menu)?.closest(".side-row"));
 
@@ -67,6 +67,7 @@ export function onChoice(menu, actions) {
   for (const [value, action] of Object.entries(actions)) {
     get(`[value="${value}"]`, menu).addEventListener("click", () => {
       menu.togglePopover(false);
+      get("#drawer").togglePopover(false); // It would cover "Undo".
       focusCounterpart(openerOf(menu) ?? null);
       action(rowOf(menu));
     });

@@ -109,6 +109,11 @@ export class Editor extends Squire {
     this.insertElement(this.parse(`<img src="${this.#addImage(file)}" alt="" style="max-width: 100%">`).firstChild);
   }
 
+  /** HTML would drop the tabs that indent a line. @param {string} text @param {boolean} isPaste */
+  insertPlainText(text, isPaste) {
+    return super.insertPlainText(this.hasFormat("PRE") ? text : text.replaceAll("\t", "    "), isPaste);
+  }
+
   /** Return those of `images` that are in the text. */
   usedImages() {
     const names = findAll("img", this.root).map(nameOf);
