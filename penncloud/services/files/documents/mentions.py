@@ -1,8 +1,8 @@
 """Tells the people whom the text of a document mentions.
 
 A mention is a link such as `[@Ada Lovelace](mailto:ada@example.org)`, so any program shows the name. The key
-of its notification ends with how often the text mentions that user. So a mention that is moved, undone and
-redone, or saved by two processes is not new.
+of its notification ends with the day, and how often the text mentions that user. So on one day, a mention
+that is moved, undone and redone, or saved by two processes is told once. One in next week's agenda is new.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable
+from datetime import UTC, datetime
 from itertools import chain, islice
 from typing import Final
 
@@ -70,14 +71,16 @@ async def notify_mentioned(trees: Trees, document_id: str, cut: Cut) -> None:
     added = {user_name(x, common.cluster.domains): x for x in writers if after[x] > before[x]}
     users = [x for x, address in added.items() if is_valid_name(x) and x != writers[address]]
     prefix, url = mentions_prefix(document_id), mention_url(cut.head.address)
+    today = datetime.fromtimestamp(environment.now(), UTC).date()
 
     async def notify(user: str) -> None:
         actor, count = writers[added[user]], after[added[user]]
         person = await common.people.get(actor)
         title = tr("{person} mentioned you in a document", person=person.label)
-        notification = Notification(f"{prefix}{count}", MENTIONS.name, title, "", url, actor)
+        key = f"{prefix}{today}-{count:06}"
+        notification = Notification(key, MENTIONS.name, title, "", url, actor)
         await common.notifications.add(user, notification)
-        await common.notifications.clear(user, prefix, lambda x: int(x[len(prefix) :]) < count)
+        await common.notifications.clear(user, prefix, lambda other: other < key)
 
     readers = await readers_among(trees, cut.head.address, users)
     await gather_limited(READS_AT_ONCE, map(notify, readers))

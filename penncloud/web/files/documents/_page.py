@@ -97,6 +97,7 @@ async def _page(
         can_edit=document.can_edit,
         is_markdown=is_markdown(document.file.name),
         readings=await context.cloud.documents.check_charset(document),
+        falls_back_to_viewer=bool(request.query.text("open", "")),
         nonce=nonce,
         max_bytes=MAX_NOTE_BYTES,
         limit=Size(MAX_NOTE_BYTES),

@@ -57,6 +57,15 @@ class NotificationTests(CommentCase):
             self.save(ann, mention)
             self.assertEqual(self.news("bob"), TOLD)
 
+    def test_a_mention_in_the_next_agenda_is_new(self):
+        ann, mention = self.editor("ann"), self.mention("bob")
+        self.save(ann, mention)
+        self.do(self.cloud.notifications.mark_read("bob", None))
+        self.save(ann, "x", replacing=mention)
+        self.run_jobs_after(24 * 3600)
+        self.save(self.editor("ann"), mention)
+        self.assertEqual(self.news("bob"), TOLD)
+
     def test_it_names_the_writer_although_somebody_else_has_typed_since(self):
         ann, bob = self.editor("ann"), self.editor("bob", frontend=1)
         ann.type(self.mention("bob"))
@@ -81,6 +90,12 @@ class PageTests(CommentCase):
         self.assertEqual(page.find('href="([^"]*)" download'), f"/f/ann/{self.file.id}?download=1")
         self.assertEqual(
             page.find('<noscript>.*href="([^"]*)"'), f"/f/ann/{self.file.id}?preview=1"
+        )
+
+    def test_without_scripts_a_click_in_the_folder_leads_on_to_the_text(self):
+        page = self.request("ann", f"GET /file/edit?id=ann/{self.file.id}&open=1")
+        self.assertEqual(
+            page.find('<noscript><meta [^>]*url=([^"]*)'), f"/f/ann/{self.file.id}?preview=1"
         )
 
     def test_the_sign_alone_suggests_colleagues_but_not_the_members_of_other_groups(self):
