@@ -72,6 +72,7 @@ class FirstMinutesJourney(Journey):
         sections.get_by_role("link", name="Groups").click()
         page.get_by_text("New group").click()
         self.check_page(admin)
+        page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         admin.slow_down()
         menu.click()
         parts.get_by_role("link", name="Contacts").click()
