@@ -81,7 +81,7 @@ class OidcJourney(Journey):
 
         page.goto(f"{cloud.url}account")
         self.check_page(mary)
-        page.get_by_role("link", name="Manage tokens").click()
+        page.get_by_role("link", name="API tokens").click()
         self.check_page(mary)
         page.get_by_role("link", name="Confirm with Example").click()
         self.pass_provider(page, "mary")
@@ -93,7 +93,7 @@ class OidcJourney(Journey):
         admin = self.new_visitor("admin")
         page = admin.page
         self.log_in(admin, "admin", ADMIN_PASSWORD, cloud.url)
-        page.goto(f"{cloud.url}account")
+        page.goto(f"{cloud.url}account?section=security")
         page.get_by_role("link", name="Link your account").click()
         self.check_page(admin)
         page.get_by_label("Current password").fill(ADMIN_PASSWORD)

@@ -1,4 +1,4 @@
-"""Keeps the alarms of other users when somebody moves a task, or deletes it and takes that back.
+"""Keeps the alarms of other users when somebody moves a task or event, or undoes its deletion.
 
 The steps of an undo go to the client, which must neither see nor write these alarms. So they wait in a cell.
 """
@@ -34,7 +34,7 @@ class _Alarms(msgspec.Struct, frozen=True):
 _DELETED: Final = PERSONAL_ROWS.columns(
     "deleted-alarms/ID/DIGEST",
     json_of(_Alarms),
-    "for an hour, the alarms that others had in a deleted task of the owner's calendar ID",
+    "for an hour, the alarms that others had in a deleted object of the owner's calendar ID",
     key=(TEXT, TEXT),
 )
 
@@ -67,6 +67,14 @@ class AlarmsOfOthers:
         alarms = _of_others(source, found[0]) if found else None
         return await self._add(to, item.name, item.content, alarms)
 
+    async def for_move(
+        self, source: CalendarView[Edit], name: str, to: CalendarView[Edit]
+    ) -> bytes:
+        """Return the alarms of those who can read another calendar, as that stores them."""
+        found = await source.stored().objects([name])
+        alarms = _of_others(source, found[0]) if found else None
+        return await self._of_readers(to, alarms) if alarms else b""
+
     async def clean_up(self, owner: str, *, is_urgent: bool = False) -> float | None:
         """Delete what is old, or with `is_urgent` all. Return when the next cell is old."""
         row, ends = PERSONAL_ROWS.open(self._common.table, owner), []
@@ -82,13 +90,16 @@ class AlarmsOfOthers:
     ) -> Item:
         if alarms is None:
             return await view.put(name, content, "")
+        former = StoredObject(name, content.uid, "", 0, await self._of_readers(view, alarms), {})
+        return await view.put(name, content, "", moved=former)
+
+    async def _of_readers(self, view: CalendarView[Edit], alarms: _Alarms) -> bytes:
         names = {view.owner: OWNER}
         for user in sorted(users_with_alarms(alarms.data) - {view.owner}):
             if await self._can_read(user, view, alarms.time):
                 await PERSONAL_ROWS.open(self._common.table, user).mark(VISITED[view.owner])
                 names[user] = user
-        former = StoredObject(name, content.uid, "", 0, only_alarms(alarms.data, names), {})
-        return await view.put(name, content, "", moved=former)
+        return only_alarms(alarms.data, names)
 
     async def _can_read(self, user: str, view: CalendarView[Edit], since: float) -> bool:
         """An account that was created `since` then has only the name of the user."""

@@ -14,6 +14,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
 from penncloud.services.calendars.ical import series_changes
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
 from penncloud.services.calendars.ical.fields import (
@@ -66,6 +67,7 @@ class Editor:
     """
 
     _common: Common
+    _alarms: AlarmsOfOthers
 
     async def create(
         self, view: CalendarView[BusyTimes], fields: EventFields, uid: str = ""
@@ -129,7 +131,7 @@ class Editor:
             item = await view.put(name, new, item.etag)
         if destination is None:
             return item
-        moved = await _move(view, item, destination)
+        moved = await _move(view, item, destination, self._alarms)
         if audience := item.notes.get(AUDIENCE_KEY):
             await self._common.offered(SharedDocuments).audience_changed(audience_name(audience))
         return moved
@@ -372,11 +374,15 @@ def _check_move(
         )
 
 
-async def _move(view: CalendarView[Edit], item: Item, target: CalendarView[Edit]) -> Item:
+async def _move(
+    view: CalendarView[Edit], item: Item, target: CalendarView[Edit], alarms: AlarmsOfOthers
+) -> Item:
     """Copy an object and then delete it. Its attendees notice nothing."""
     copy = await _copy(item, target, is_same_owner=target.owner == view.owner)
     if target.owner == view.owner:
         copy = await _inherit(target, copy.name, await view.stored().data_of(item.name), {})
+    elif of_readers := await alarms.for_move(view, item.name, target):
+        copy = await _inherit(target, copy.name, of_readers, {})
     try:
         with suppress(NoSuchObject):
             await view.delete(item.name, item.etag, schedules=False)

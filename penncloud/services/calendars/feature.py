@@ -61,11 +61,11 @@ class CalendarsFeature(Feature):
         self.scheduling: Scheduling = Scheduling(common, self.calendars, common.offered(Post))
         self._search = EventSearch(common, self.calendars)
         self._purging = CalendarPurging(common, self.calendars, self.scheduling.reception)
-        self.editor = Editor(common)
+        self.alarms = AlarmsOfOthers(common, self.calendars)
+        self.editor = Editor(common, self.alarms)
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)
-        self.alarms = AlarmsOfOthers(common, self.calendars)
         self.tasks = Tasks(common)
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)

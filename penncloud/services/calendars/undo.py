@@ -73,7 +73,7 @@ async def undo(
             item = Item(step.name, content.uid, "", 0, step.earlier, {})
             if not await scheduling.own_answer(view, item, content.main):
                 content = _after_cancellation(content)
-        if present is None and content.kind == "VTODO":
+        if present is None:
             await alarms.restore(view.require(Edit), step.name, content)
         else:
             await view.require(Edit).put(step.name, content, step.etag)

@@ -269,7 +269,9 @@ class EventPages(Pages):
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
-        await self._cloud.feature(CalendarsFeature).editor.delete(
+        feature = self._cloud.feature(CalendarsFeature)
+        await feature.alarms.keep(opened.view.require(Edit), [opened.item])
+        await feature.editor.delete(
             opened.view,
             name,
             key=opened.key,

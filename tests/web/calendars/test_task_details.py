@@ -9,6 +9,7 @@ from functools import partial
 from penncloud.services.calendars import alarms_of_others
 from penncloud.services.calendars.calendars import CLEANUP
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.time_index import MAX_DUE_TASKS
 from penncloud.store.table import Unavailable
 from tests.services.calendars.case import event
@@ -244,6 +245,23 @@ class RemindersOfOthersTests(GroupCase):
         await self.change(self.of_grace, opened='{"reminder_date": "?"}', reminder_date="")
         await self.undo(await self.change(self.browser, delete="1"))
         self.assertEqual(await self.alarms(), 0)
+
+    async def test_those_of_an_event_outlast_an_undo_and_a_move(self):
+        view = await self.cloud.calendars.open("grace", "lab~default")
+        await view.delete("one")
+        item = await view.put("one", event("DTSTART:20231120T100000Z", *alarm()))
+        path = "/calendar/lab~default/delete/one"
+        await self.undo(await self.browser.post(path, {"etag": item.etag}, accept=JSON))
+        self.assertEqual((await self.alarms(), await self.alarms("ada")), (1, 0))
+        await self.share("ada", "grace")
+        source, target = [
+            await self.cloud.calendars.open("ada", x) for x in ("lab~default", "default")
+        ]
+        await self.cloud.feature(CalendarsFeature).editor.update(
+            source, "one", EventFields(), target=target
+        )
+        self.assertEqual(await self.alarms(key="ada~default"), 1)
+        self.assertEqual(await self.alarms("ada", "default"), 0)
 
     async def test_they_move_between_owners_and_are_deleted_with_their_user(self):
         await self.share("grace", "ada")

@@ -13,6 +13,7 @@ from twisted.logger import Logger
 from penncloud.platform.i18n import tr, wording_of
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
+from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.components import MAX_LINES, TOO_MANY_LINES, Component
@@ -108,7 +109,8 @@ class Scheduling:
         self.notes_rights = NotesRights(common, self.addresses)
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
-        self.proposals = Proposals(common.environment, self.addresses, Editor(common))
+        editor = Editor(common, AlarmsOfOthers(common, calendars))
+        self.proposals = Proposals(common.environment, self.addresses, editor)
         self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
 
     async def answer(
