@@ -52,7 +52,7 @@ _SIZES: Final = {"": {"width": 1280, "height": 800}, "-phone": {"width": 390, "h
 
 
 def _log_in(cluster: VisitedCluster, browser: Chromium, name: str) -> Page:
-    page = browser.visitor(name, base_url=cluster.frontend_url(1)).page
+    page = browser.visitor(name, base_url=cluster.frontend_url(1), locale="en-US").page
     page.goto("/login")
     page.get_by_label("Username").fill(name)
     page.get_by_label("Password").fill(PASSWORD)
@@ -76,6 +76,7 @@ class ManualPictures:
             ("notifications", "/notifications", 480),
             ("search", "/search?q=Thursday", 560),
             ("home", "/", 570),
+            ("tasks", "/tasks", 700),
             ("files", "/files/", 760),
         ):
             self._open(path, height)
@@ -129,14 +130,12 @@ class ManualPictures:
         page.get_by_role("button", name="Start backing up").click()
         page.get_by_role("link", name="I have saved it").click()
         expect(page.locator("#backup-state")).to_contain_text("Intact")
-        # A temporary directory would be a bad example. The form is not sent.
-        page.get_by_label("Target").first.fill("/mnt/backup")
         self._save("backups")
         self._open("/admin")
         expect(page.get_by_text("Still checking")).to_be_hidden()
         self._save("admin")
 
-        self._open("/admin/dns", 870)
+        self._open("/admin/dns?section=provider", 870)
         form = page.locator("#dns-preview")
         form.locator("[name=provider]").select_option("rfc2136")
         form.locator("[name=server]").fill(name_server.provider.server)
@@ -147,7 +146,7 @@ class ManualPictures:
         self._save("mail-setup")
 
     def _open(self, path: str, height: int = 760) -> None:
-        self._page.set_viewport_size({"width": 1200, "height": height})
+        self._page.set_viewport_size({"width": 1280, "height": height})
         self._page.goto(path)
 
     def _save(self, name: str, part: Locator | None = None) -> None:

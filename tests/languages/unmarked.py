@@ -62,8 +62,12 @@ class _Texts(HTMLParser):
 
 def _in_template(source):
     parser, environment = _Texts(), Environment()
-    # The body of this call has attributes.
-    source = re.sub(r"(\{% call people_field.*?%\})(.*?)(\{% endcall)", r"\1<input \2>\3", source)
+    # The bodies of these calls have attributes.
+    source = re.sub(
+        r"(\{% call (?:people_field|side_link|switch).*?%\})(.*?)(\{% endcall)",
+        r"\1<input \2>\3",
+        source,
+    )
     source = re.sub(r"(\{% block \w+_class %\})[a-z -]+", r"\1", source)
     blanked = re.sub(
         r"(?s)\{\{.*?\}\}(?!\})|\{%.*?%\}|\{#.*?#\}",

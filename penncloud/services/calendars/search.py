@@ -33,7 +33,7 @@ from penncloud.services.common import Common
 
 EVENT: Final = ResultKind("event", tr("Events"), "calendar")
 TASK: Final = ResultKind("task", tr("Tasks"), "tasks")
-MAX_SEARCHED_TASKS: Final = 1000  # of the open ones in a calendar, and of those that are done
+MAX_SEARCHED_TASKS: Final = 1000  # in each calendar: so many open tasks, and so many done ones
 _MAX_CHECKED: Final = 200  # objects that one page reads
 _MAX_TEXT_CHARACTERS: Final = 20_000
 # If one word is in fewer events, reading these is faster than looking up the other words.
@@ -64,7 +64,7 @@ class _Candidates:
 
 @define
 class _Reads:
-    """What one search has read. Events and tasks take turns, so that they read nothing twice."""
+    """The reads of one search. Events and tasks share them, so nothing is read twice."""
 
     turn: DeferredLock = field(factory=DeferredLock)
     views: Sequence[CalendarView[Read]] | None = None

@@ -1,4 +1,4 @@
-"""What people say about themselves for a while, such as "In a meeting". Every user sees every status.
+"""The statuses of people, such as "In a meeting". Every user sees every status.
 
 They have one row, apart from the directory: a change there would renew all cached pages and address books.
 """

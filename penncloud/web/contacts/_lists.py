@@ -31,7 +31,7 @@ _KEPT_BYTES: Final = 8 * 1024 * 1024
 
 @frozen
 class Places:
-    """What the sidebar lists."""
+    """The address books and groups in the sidebar."""
 
     books: Sequence[AddressBook[Read]]
     groups: tuple[str, ...]

@@ -52,7 +52,7 @@ _CELLS_PER_READ: Final = 24
 
 
 class Position(NamedTuple):
-    """Where a message is in a view."""
+    """The position of a message in a view."""
 
     date_ms: int
     uid: int
