@@ -208,7 +208,7 @@ class OrderTests(ProtocolTestCase):
         answers: list[Reply | Deferred[Reply]] = [Missing(), Deferred(), Ok(3), Ok(4)]
         later = answers[1]
         assert isinstance(later, Deferred)
-        router = SimpleNamespace(read=lambda _: answers.pop(0), mutate=self.router.mutate)
+        router = SimpleNamespace(get=lambda _: answers.pop(0), mutate=self.router.mutate)
         self.factory = KeyValueFactory(self.clock, router, DEPTH)
         client = self.connect()
         client.send(*[Get(b"%d" % i, COL) for i in range(3)])
@@ -609,7 +609,7 @@ class TraceTests(ProtocolTestCase):
             self.clock.advance(0.6)
             return Missing()
 
-        self.router.read = slow  # type: ignore[method-assign]
+        self.router.read = self.router.get = slow  # type: ignore[method-assign]
         client.send(TraceId(b"abc"), Get(ROW, COL), Get(ROW, COL))
         self.assertEqual(client.replies(), [Missing(), Missing()])
         self.assertEqual(
