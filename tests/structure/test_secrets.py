@@ -54,6 +54,7 @@ _NO_SECRETS = (
     "files/{owner} locks",
     "files/{owner} upload/ID",
     "health alerts",
+    "mail-index/{owner} view/VIEW/FOLDER/UID",
     "mail-junk/{owner} example/DIGEST",
     "mail/{owner} delivered/DAY/TOKEN",
     "mail/{owner} imported/TOKEN",

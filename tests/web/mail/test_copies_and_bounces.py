@@ -25,7 +25,7 @@ class ThreadCase(MailCase):
         """Return the other messages on the page of one."""
         page = await self.bob.get(f"/mail/{place}")
         self.assertEqual(page.status, 200)
-        return re.findall(r'data-path="/mail/([^"]+)"', page.text)
+        return re.findall(r'<li [^>]*data-path="/mail/([^"]+)"', page.text)
 
     async def counts(self):
         mail = self.frontend.context.cloud.mail
