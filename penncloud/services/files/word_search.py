@@ -90,12 +90,14 @@ async def find_results(files: Files, user: str, query: SearchQuery, limit: int) 
     if query.filters:
         return Found()
     found = await search_files(files, user, query, limit)
-    return Found([_result(each) for each in found.hits], found.has_more, note=found.note)
+    return Found([_result(each, query) for each in found.hits], found.has_more, note=found.note)
 
 
-def _result(hit: Hit) -> Result:
+def _result(hit: Hit, query: SearchQuery) -> Result:
     entry, names = hit.entry, hit.folder.names
-    url = quote("/".join(("/files", *names, entry.name))) + page_query(entry)
+    # Programs get the address of the viewer, also for a document.
+    ending = page_query(entry) if query.is_for_page or entry.is_folder else "?preview=1"
+    url = quote("/".join(("/files", *names, entry.name))) + ending
     place = " / ".join((translate(RESULTS.label), *names))
     return Result(RESULTS.name, entry.name, url, hit.snippet, place, entry.modified)
 
