@@ -127,6 +127,8 @@ def _names(user, path):
 def _settings(user):
     """Return what the forms of the mail settings contain."""
     page = user.get("/mail/settings").decode()
+    # Up to 0.5, there were no forms for labels and for the signatures of further addresses.
+    page = re.sub(r'(?s)(/settings/labels"|name="address" value="[^"]).*?</form>', "", page)
     values = re.findall(r'name="(?:name|last_day|delete)"[^>]* value="([^"]+)"', page)
     return sorted(map(unescape, values + re.findall(r"<textarea[^>]*>\s*([^<]*)<", page)))
 

@@ -94,7 +94,10 @@ class ThreeMachinesTests(SynchronousTestCase):
         try:
             self.follow_the_page()
         except Exception as error:
-            logs = (x.run("journalctl", "-n60", "-u", "penncloud*").stdout for x in self.machines)
+            logs = (
+                x.run("journalctl", "-n60", "-u", "penncloud*", expect=None).stdout
+                for x in self.machines
+            )
             raise AssertionError("\n".join([str(error), *logs])) from error
 
     def follow_the_page(self):

@@ -2,9 +2,10 @@
 source "$(dirname "$0")/_upgrade.sh" || exit
 
 mkdir ~/old
-cp -a static twisted pyproject.toml README.md LICENSE ~/old
-tar -xf ~/tests/processes/penncloud-0.4.0.tar.xz -C ~/old penncloud
+cp -a twisted pyproject.toml README.md LICENSE ~/old
+tar -xf ~/tests/processes/penncloud-0.4.0.tar.xz -C ~/old penncloud static
 sed -i 's/^version = .*/version = "0.4.0"/' ~/old/pyproject.toml
+sed -i '/^\[tool.setuptools.data-files]/a "share/penncloud/static/js" = ["static/js/*.js"]' ~/old/pyproject.toml
 start_release ~/old
 
 python3 -m venv ~/upgrader
