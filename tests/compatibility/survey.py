@@ -130,7 +130,7 @@ def _settings(user):
     # Up to 0.5, there were no forms for labels and for the signatures of further addresses.
     page = re.sub(r'(?s)(/settings/labels"|name="address" value="[^"]).*?</form>', "", page)
     values = re.findall(r'name="(?:name|last_day|delete)"[^>]* value="([^"]+)"', page)
-    return sorted(map(unescape, values + re.findall(r"<textarea[^>]*>\s*([^<]*)<", page)))
+    return sorted(map(unescape, values + re.findall(r"<textarea name=[^>]*>\s*([^<]*)<", page)))
 
 
 def _folders(cloud, name, password):

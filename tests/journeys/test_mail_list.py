@@ -154,7 +154,11 @@ class MailListJourney(MailCase):
 
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         screen = visitor.context.new_cdp_session(page)
-        y = self.line(page, "Note 3").evaluate("it => it.getBoundingClientRect().top")
+        # A touch goes to what is painted. The row is measured in one step, because a refresh replaces it.
+        page.evaluate(
+            "new Promise(requestAnimationFrame).then(() => new Promise(requestAnimationFrame))"
+        )
+        y = self.line(page, "Note 3").evaluate_all("([it]) => it.getBoundingClientRect().top + 5")
         for kind, xs in (("Start", [300]), ("Move", [260]), ("Move", [90]), ("End", [])):
             points = [{"x": x, "y": y} for x in xs]
             screen.send("Input.dispatchTouchEvent", {"type": f"touch{kind}", "touchPoints": points})
