@@ -6,7 +6,7 @@ import re
 
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE
+from tests.journeys.browser import PHONE, wait_for
 from tests.journeys.mail_case import MailCase
 
 
@@ -154,11 +154,8 @@ class MailListJourney(MailCase):
 
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         screen = visitor.context.new_cdp_session(page)
-        # A touch goes to what is painted. The row is measured in one step, because a refresh replaces it.
-        page.evaluate(
-            "new Promise(requestAnimationFrame).then(() => new Promise(requestAnimationFrame))"
-        )
-        y = self.line(page, "Note 3").evaluate_all("([it]) => it.getBoundingClientRect().top + 5")
+        # A row that the refresh has just replaced has no box.
+        y = wait_for(page, self.line(page, "Note 3").bounding_box, "the row")["y"]
         for kind, xs in (("Start", [300]), ("Move", [260]), ("Move", [90]), ("End", [])):
             points = [{"x": x, "y": y} for x in xs]
             screen.send("Input.dispatchTouchEvent", {"type": f"touch{kind}", "touchPoints": points})

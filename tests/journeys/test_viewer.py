@@ -11,7 +11,7 @@ from tests.journeys.browser import PHONE
 from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import pdf_file
 
-_OUTLINE = "(use) => { const box = use.getBBox(); return [box.width, box.height]; }"
+_OUTLINE = "(icon) => { const box = icon.getBBox(); return [box.width, box.height]; }"
 _TEXT = b"BT /F1 40 Tf 50 700 Td (Annual report) Tj ET"
 
 
@@ -133,7 +133,7 @@ class ViewerJourney(FilesCase):
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         page.get_by_role("button", name="Actions for this folder").click()
         new, upload = (
-            page.locator(f".menu [data-tool={tool}] use").evaluate(_OUTLINE)
+            page.locator(f".menu [data-tool={tool}] svg").evaluate(_OUTLINE)
             for tool in ("new-folder", "upload-folder")
         )
         self.assertNotEqual(new, upload)
