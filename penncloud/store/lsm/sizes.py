@@ -29,7 +29,7 @@ _KEYS_PER_STEP: Final = 32
 class Estimate:
     """Size of a tablet. Superseded cells and tombstones count until they are compacted.
 
-    `size_bytes` includes large values, `cell_bytes` does not.
+    `size_bytes` is the stored size with large values, `cell_bytes` the uncompressed size without them.
     """
 
     size_bytes: int
@@ -44,7 +44,7 @@ def estimate(tablet: TabletStore) -> Estimate:
     """
     low, high = hash_key(tablet.state.lo), hash_key(tablet.state.hi)
     memtables = (tablet.active, *tablet.frozen)
-    size = sum(memtable.size_bytes for memtable in memtables)
+    size = cell_bytes = sum(memtable.size_bytes for memtable in memtables)
     values = sum(memtable.large_value_bytes for memtable in memtables)
     values -= values // LARGE_VALUE_SHARE  # which is in `size` already
     cells = sum(map(len, memtables))
@@ -52,17 +52,16 @@ def estimate(tablet: TabletStore) -> Estimate:
         for table in tablet.tables:
             found = table.properties
             if low <= found.first_key and found.last_key < high:
-                size += table.size_bytes
-                values += sum(found.values.values())
-                cells += found.cells
-                continue
-            part = sum(block for _key, block in table.spread(low, high))
+                part = table.size_bytes
+            else:
+                part = sum(block for _key, block in table.spread(low, high))
+            cell_bytes += max(part, found.data_bytes * part // table.size_bytes)
             size += part
             values += sum(found.values.values()) * part // table.size_bytes
             cells += found.cells * part // table.size_bytes
     except TableDamaged as error:
         raise tablet.add_corrupt_block(error) from error
-    return Estimate(size + values, size, cells)
+    return Estimate(size + values, cell_bytes, cells)
 
 
 @define

@@ -24,6 +24,7 @@ from penncloud.store.lsm.compaction import Merger
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
 from penncloud.store.lsm.options import EngineOptions
+from penncloud.store.placement.split_policy import FIRST_SPLIT_BYTES, SplitPolicy
 from penncloud.store.replication.state import Options
 from penncloud.store.server.assignment import AssignmentFile
 from penncloud.store.server.backup import BackupServer
@@ -125,7 +126,8 @@ class StorageNode:
         self._lifecycle = ReplicaLifecycle(context, self._replicas)
         self._purger = Purger(context, self._replicas, environment.now, cluster.purge_share_s)
         self._maintenance = Maintenance(context, self._replicas, self._purger)
-        self._splitter = Splitter(context, self._replicas, role.split_bytes)
+        policy = SplitPolicy(role.split_bytes, options.reserve_bytes)
+        self._splitter = Splitter(context, self._replicas, policy)
         self._router = RequestRouter(self._replicas, context)
         self._backup = BackupServer(
             clock, self._engine, self._router, self._find_led_tablets, environment.give_way
@@ -339,7 +341,7 @@ def _check_cluster(cluster: config.Cluster) -> None:
 def _engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
     defaults = EngineOptions()
     # Space for the log, the memtables, and the compaction of a large tablet.
-    working_bytes = 4 * role.memtable_bytes + 2 * role.split_bytes
+    working_bytes = 4 * role.memtable_bytes + 2 * (role.split_bytes or FIRST_SPLIT_BYTES)
     return EngineOptions(
         # Small memtables need only a short log.
         segment_bytes=min(defaults.segment_bytes, role.memtable_bytes),
@@ -366,7 +368,7 @@ def _check_role(role: config.Storage) -> None:
         ("quarantine_bytes", 0),
         ("scrub_bytes_per_s", 0),
         ("scrub_rest_s", 1),
-        ("split_bytes", 64 * 1024),
+        ("split_bytes", 64 * 1024 if role.split_bytes else 0),
         ("reserve_bytes", 0),
     ):
         if getattr(role, key) < minimum:

@@ -1,4 +1,4 @@
-"""Splits tablets that have become too large.
+"""Splits tablets that have become too large, see `placement.split_policy`.
 
 1. The primary writes a log entry that lets all members make a checkpoint. It determines the hash that
    divides the tablet into two halves of similar size, and reserves two tablet ids at the coordinators.
@@ -29,6 +29,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.periodic import Periodic
 from penncloud.rpc.registration import Proposed, ProposeSplit, Reserved, ReserveTablets
+from penncloud.store.placement.split_policy import SplitPolicy
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.proposals import CALL_TIMEOUT_S
 from penncloud.store.server.replica_driver import ReplicaDriver
@@ -38,9 +39,6 @@ CHECK_INTERVAL_S: Final = 0.1
 # Time for the checkpoints of the other members.
 CHECKPOINT_S: Final = 2.0
 RECHECK_INTERVAL_S: Final = 5.0
-# With large values, tablets can have this many times `split_bytes`. The limit allows to balance the
-# servers, and to copy a tablet within minutes.
-VALUE_FACTOR: Final = 200
 # A tablet that cannot be split, because nearly all of it is one row, is checked again after this growth.
 _GROWTH: Final = 1.25
 
@@ -51,17 +49,17 @@ Call = Callable[[Any, type[Any], float], Awaitable[Any]]
 class Splitter:
     log = Logger()
 
-    def __init__(self, context: ServerContext, replicas: Replicas, split_bytes: int) -> None:
+    def __init__(self, context: ServerContext, replicas: Replicas, policy: SplitPolicy) -> None:
         self._context = context
         self._engine = context.engine
         self._replicas = replicas
-        self._split_bytes = split_bytes
+        self._policy = policy
         self._call: Call | None = None
         # The tablet that is being prepared for its split, and the splits proposed to the coordinators.
         self._preparing: ReplicaDriver | None = None
         self._proposing: set[int] = set()
-        # Sizes of tablets that could not be split.
-        self._indivisible: dict[int, int] = {}
+        # Fullness of tablets that could not be split.
+        self._indivisible: dict[int, float] = {}
         self._is_compacting = False
         # Tablets are checked while they are not idle, and when they have changed after this revision.
         self._revision = 0
@@ -112,11 +110,13 @@ class Splitter:
 
     # -- splits -------------------------------------------------------------------------------
 
+    def _fullness(self, driver: ReplicaDriver) -> float:
+        hashes, servers = driver.hi - driver.lo, len(self._replicas.addresses)
+        return self._policy.fullness(driver.cell_bytes, driver.size_bytes, hashes, servers)
+
     def _is_too_large(self, driver: ReplicaDriver) -> bool:
-        size = _weighted_size(driver)
         return (
-            size > self._split_bytes
-            and size > self._indivisible.get(driver.id, 0) * _GROWTH
+            self._fullness(driver) > max(1, self._indivisible.get(driver.id, 0) * _GROWTH)
             and not driver.tablet.is_frozen
             and not driver.tablet.damage
         )
@@ -129,7 +129,7 @@ class Splitter:
             await self._engine.checkpoint(driver.id)
             at = self._engine.split_point(driver.id)
             if at is None:
-                self._indivisible[driver.id] = _weighted_size(driver)
+                self._indivisible[driver.id] = self._fullness(driver)
                 self.log.info(
                     "tablet {tablet} cannot be split: it has one large row", tablet=driver.id
                 )
@@ -211,8 +211,3 @@ class Splitter:
         if isinstance(result, Failure):
             error = result.getErrorMessage()
             self.log.info("cannot compact tablet {tablet}: {error}", tablet=tablet, error=error)
-
-
-def _weighted_size(driver: ReplicaDriver) -> int:
-    """Return the size of a tablet for the comparison with `split_bytes`."""
-    return max(driver.cell_bytes, driver.size_bytes // VALUE_FACTOR)

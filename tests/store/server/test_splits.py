@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.placement.tablets import row_hash
@@ -210,6 +212,18 @@ class SplitTests(SplitCase):
         servers.run(20)
         self.assertEqual(len(servers.coordinator.tablets), 1)
         self.assertIsInstance(servers.request(primary, Put(b"row", b"d", b"")), Ok)
+
+    def test_growing_row_is_rarely_examined(self) -> None:
+        """A row grows to eight times the limit among small ones. Each attempt to split writes an entry."""
+        servers = self.serve()
+        self.fill(servers, ROWS[:5])
+        for number in range(40):
+            last = self.put(
+                servers, b"row", Random(number).randbytes(20_000), 5 + number, b"%d" % number
+            )
+            servers.run(0.8)
+        self.assertLessEqual(len(servers.coordinator.tablets), 2)
+        self.assertIn(last.version - 45, range(1, 13))
 
     def test_deletion(self) -> None:
         """A server deletes a tablet only if the coordinators confirm it and no longer assign it."""
