@@ -16,7 +16,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -143,8 +143,10 @@ def start_seeded(
 
 
 @contextmanager
-def start(setup: str, directory: Path, revision: Revision = WORKING_TREE) -> Iterator[Servers]:
-    """Run a cloud with its default settings."""
+def start(
+    setup: str, directory: Path, revision: Revision = WORKING_TREE, settings: Sequence[str] = ()
+) -> Iterator[Servers]:
+    """Run a cloud. `settings` are further options of `penncloud up`."""
     with ExitStack() as stack:
         options = [f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(_name_server())}"]
         pids = {}
@@ -160,7 +162,7 @@ def start(setup: str, directory: Path, revision: Revision = WORKING_TREE) -> Ite
         options += port_options(first)
         # `RunningCluster.start` has settings for tests.
         up = ["up", "--detach", f"--timeout={_START_S}"]
-        revision.penncloud(cluster, [*up, *options], timeout_s=2 * _START_S)
+        revision.penncloud(cluster, [*up, *options, *settings], timeout_s=2 * _START_S)
         ours = server_pids(cluster.layout.root)
         pids |= {"penncloud": ours["agent"]} if setup == "single" else ours
         topology = read_topology(cluster.layout)
