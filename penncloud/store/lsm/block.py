@@ -61,6 +61,9 @@ _UNCOMPRESSED: Final = 0
 _ZSTD: Final = 1
 # Content is stored uncompressed if compression saves less than an eighth.
 _MAX_COMPRESSED_SHARE: Final = 7 / 8
+# All blocks share these, so only one thread may use tables. Level 3 would save 2 % of mail.
+_COMPRESSOR: Final = zstandard.ZstdCompressor(level=1)
+_DECOMPRESSOR: Final = zstandard.ZstdDecompressor()
 # Cells between two entries of `Block._group_keys`.
 _GROUP_CELLS: Final = 16
 # Size of the batches of `encode_runs`.
@@ -192,7 +195,7 @@ def encode_part(content: bytes, salt: int, offset: int, compress: bool) -> list[
     """Return the stored form of `content` at `offset` of a file, with its trailer."""
     compression = _UNCOMPRESSED
     if compress:
-        compressed = zstandard.ZstdCompressor(level=1).compress(content)
+        compressed = _COMPRESSOR.compress(content)
         if len(compressed) <= len(content) * _MAX_COMPRESSED_SHARE:
             content, compression = compressed, _ZSTD
     crc = google_crc32c.extend(
@@ -222,11 +225,7 @@ def verify_part(data: bytes, salt: int, offset: int, path: str) -> tuple[int, by
 def decode_part(data: bytes, salt: int, offset: int, path: str) -> bytes:
     """Return the content of a part of a file. Raises TableDamaged."""
     compression, content = verify_part(data, salt, offset, path)
-    return (
-        content
-        if compression == _UNCOMPRESSED
-        else zstandard.ZstdDecompressor().decompress(content)
-    )
+    return content if compression == _UNCOMPRESSED else _DECOMPRESSOR.decompress(content)
 
 
 class Block(Cached):
