@@ -15,7 +15,7 @@ Space-Efficient Bloom Filters", 2007). With 12 bits per key, the filter contains
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from struct import Struct
 from typing import Final, TypeAlias
 
@@ -51,20 +51,13 @@ def probe_of(key: bytes) -> Probe:
     return position, _A[low & 2047] | _B[low >> 11 & 2047]
 
 
-class BloomBuilder:
-    """Creates a filter for `keys` keys. With more, it becomes less precise."""
-
-    def __init__(self, keys: int, bits_per_key: int) -> None:
-        self._words = [0] * max(1, -(-keys * bits_per_key // (8 * WORD_BYTES)))
-
-    def add(self, keys: Iterable[bytes]) -> None:
-        words, count, a, b = self._words, len(self._words), _A, _B
-        digests = b"".join(map(mmh3.mmh3_x64_128_digest, keys))
-        for low, position in _DIGEST.iter_unpack(digests):
-            words[position * count >> 32] |= a[low & 2047] | b[low >> 11 & 2047]
-
-    def finish(self) -> bytes:
-        return b"".join([word.to_bytes(WORD_BYTES, "little") for word in self._words])
+def build_filter(keys: Collection[bytes], bits_per_key: int) -> bytes:
+    count = max(1, -(-len(keys) * bits_per_key // (8 * WORD_BYTES)))
+    words, a, b = [0] * count, _A, _B
+    digests = b"".join(map(mmh3.mmh3_x64_128_digest, keys))
+    for low, position in _DIGEST.iter_unpack(digests):
+        words[position * count >> 32] |= a[low & 2047] | b[low >> 11 & 2047]
+    return b"".join([word.to_bytes(WORD_BYTES, "little") for word in words])
 
 
 def may_contain(words: bytes, probe: Probe) -> bool:

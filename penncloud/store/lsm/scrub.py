@@ -134,7 +134,7 @@ class Scrubber:
 
     def _blocks(self, table: Table) -> list[tuple[int, int]]:
         try:
-            return table.places()
+            return list(table.places())
         except TableDamaged as error:
             self._report(table, error)
             return []

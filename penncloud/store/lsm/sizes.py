@@ -54,7 +54,7 @@ def estimate(tablet: TabletStore) -> Estimate:
             if low <= found.first_key and found.last_key < high:
                 part = table.size_bytes
             else:
-                part = sum(block for _key, block in table.spread(low, high))
+                part = table.stored_bytes(low, high)
             cell_bytes += max(part, found.data_bytes * part // table.size_bytes)
             size += part
             values += sum(found.values.values()) * part // table.size_bytes

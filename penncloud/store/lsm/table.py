@@ -2,9 +2,9 @@
 
 Format (integers little-endian). `block` describes blocks, and the trailer at the end of each part.
 
-    data blocks
+    data blocks and, in all but small tables, the pages of a tree over them, see `table_index`
     filter      Bloom filter, see `bloom`
-    index       block with a cell for each data block: its first key, version 0, and as value its offset
+    flat index  block with a cell for each data block: its first key, version 0, and as value its offset
                 (8 bytes) and length (4) in the file
     properties  msgpack map of `Properties`
     footer      72 bytes, without trailer: b"PCTABLE1"; format version (4 bytes), 2; salt (8); offset (8) and
@@ -13,14 +13,14 @@ Format (integers little-endian). `block` describes blocks, and the trailer at th
 All lengths include the trailer. Cells are not divided, so a block with a large cell is larger than others.
 Format version 1 has no references to large values.
 
-The filter and the index are read at the first lookup, and cached like data blocks.
+Pages are read when a lookup needs them, and cached like data blocks.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -29,6 +29,7 @@ import msgspec
 
 from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.block import (
+    TRAILER_BYTES,
     Block,
     RawCell,
     decode_part,
@@ -38,9 +39,19 @@ from penncloud.store.lsm.block import (
     verify_part,
 )
 from penncloud.store.lsm.bloom import Probe, may_contain, probe_of
-from penncloud.store.lsm.cache import BlockCache, Cached
+from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.errors import NewerFormat, TableDamaged
+from penncloud.store.lsm.keys import ABOVE_ALL
+from penncloud.store.lsm.legacy import FlatIndexRoot
 from penncloud.store.lsm.memtable import FIRST_RUN_CELLS, MAX_RUN_CELLS, Slot
+from penncloud.store.lsm.table_index import (
+    HASH_BYTES,
+    LEAF_BLOCKS,
+    Page,
+    Place,
+    flat_page,
+    read_page,
+)
 
 if TYPE_CHECKING:
     # The child process of a merge starts faster without Twisted.
@@ -52,11 +63,10 @@ FORMAT_VERSION: Final = 2
 FOOTER: Final = Struct("<8sIQ6Q")
 FOOTER_CRC: Final = Struct("<I")
 FOOTER_BYTES: Final = FOOTER.size + FOOTER_CRC.size
-BLOCK_AT: Final = Struct("<QI")
-# Parts into which `spread` divides a table.
-_MAX_SPREAD: Final = 1000
-# Key of the index in `Table._cached`. Data blocks have their number.
-_INDEX: Final = -1
+# `spread` divides a range into at least so many parts, if it has enough blocks.
+_MIN_SPREAD: Final = 32
+# Key of the index's root in `Table._cached`. Other parts have their offset.
+_ROOT: Final = -1
 
 
 def count_reference(values: Counter[int], reference: bytes) -> None:
@@ -75,7 +85,8 @@ class OpensFiles(Protocol):
 class Properties(msgspec.Struct, frozen=True):
     """Statistics of a table. `data_bytes` is the uncompressed size of its cells.
 
-    `values` maps each value file to the total size of the values to which the cells refer.
+    `values` maps each value file to the total size of the values to which the cells refer. `root` is
+    the place of the top page of the index, if that is a tree.
     """
 
     cells: int
@@ -84,30 +95,7 @@ class Properties(msgspec.Struct, frozen=True):
     first_key: bytes
     last_key: bytes
     values: dict[int, int] = {}
-
-
-class _Index(Cached):
-    """Filter and index of a table. Requests wait while it is read, so only the keys are decoded at once.
-
-    A wrong place of a data block is noticed by the block's checksum, which includes its offset.
-    """
-
-    __slots__ = ("_block", "keys", "words")
-
-    def __init__(self, words: bytes, block: Block) -> None:
-        self.words = words
-        # Unlike a list, a tuple of bytes is not visited by each full garbage collection.
-        self.keys = tuple(block.fixed_keys(BLOCK_AT.size))
-        self._block = block
-        super().__init__(len(words) + 2 * block.size_bytes + 20 * len(block))
-
-    def place(self, number: int) -> tuple[int, int]:
-        """Return the offset and length of a data block."""
-        place: tuple[int, int] = self._block.fixed_value(number, BLOCK_AT)
-        return place
-
-    def places(self) -> Iterator[tuple[int, int]]:
-        return map(self.place, range(len(self.keys)))
+    root: Place | msgspec.UnsetType = msgspec.UNSET
 
 
 class Table:
@@ -123,7 +111,7 @@ class Table:
         # The manifest no longer has it. It stays open for its readers.
         self.is_removed = False
         self._cache = cache
-        # The parts of this table that are in the cache: data blocks by number, and the index.
+        # The parts of this table that are in the cache.
         self._cached: dict[int, Any] = {}
         self._references = 1
         try:
@@ -141,7 +129,7 @@ class Table:
     def _read_footer(self) -> None:
         self.size_bytes = self.file.size_bytes
         start = self.size_bytes - FOOTER_BYTES
-        data = self._pread(start, FOOTER_BYTES) if start >= 0 else b""
+        data = self.read_bytes(start, FOOTER_BYTES) if start >= 0 else b""
         if len(data) != FOOTER_BYTES or data[: len(MAGIC)] != MAGIC:
             raise TableDamaged(self.path, max(0, start), "not a table, or incomplete")
         if google_crc32c.value(data[: FOOTER.size]) != FOOTER_CRC.unpack_from(data, FOOTER.size)[0]:
@@ -155,167 +143,215 @@ class Table:
         self._filter_at = (places[0], places[1])
         self._index_at = (places[2], places[3])
         self.properties = msgspec.msgpack.decode(
-            self._content(places[4], places[5]), type=Properties
+            self.read_part(places[4], places[5]), type=Properties
         )
 
     # -- reading blocks -----------------------------------------------------------------------
 
-    def _pread(self, offset: int, size: int) -> bytes:
+    def read_bytes(self, offset: int, size: int) -> bytes:
         try:
             return self.file.pread(offset, size)
         except DiskError as error:
             raise TableDamaged(self.path, offset, str(error)) from error
 
-    def _content(self, offset: int, size: int) -> bytes:
-        return decode_part(self._pread(offset, size), self._salt, offset, self.path)
+    def read_part(self, offset: int, size: int) -> bytes:
+        return decode_part(self.read_bytes(offset, size), self._salt, offset, self.path)
 
-    def _load_index(self) -> _Index:
-        index: _Index | None = self._cached.get(_INDEX)
-        if index is None:
-            index = self._read_index()
-            self._cache.put(self._cached, _INDEX, index)
-        index.used = True
-        return index
+    def _root(self) -> Page:
+        root: Page | None = self._cached.get(_ROOT)
+        if root is None:
+            root = self._read_root()
+            self._cache.put(self._cached, _ROOT, root)
+        root.used = True
+        return root
 
-    def _read_index(self) -> _Index:
-        words = self._content(*self._filter_at)
-        block = Block(self._content(*self._index_at))
-        return _Index(words, block)
+    def _read_root(self) -> Page:
+        if self.properties.root is not msgspec.UNSET:
+            return read_page(self, self.properties.root)
+        words = self.read_part(*self._filter_at)
+        offset, length = self._index_at
+        content = self.read_part(offset, length)
+        index = Block(content)
+        if len(index) > LEAF_BLOCKS and len(content) + TRAILER_BYTES == length:
+            return FlatIndexRoot(content, offset, words)
+        return flat_page(index, words)
 
-    def _block(self, index: _Index, number: int) -> Block:
-        block: Block | None = self._cached.get(number)
+    def _child(self, page: Page, number: int, keep: bool = True) -> Page:
+        child: Page | None = self._cached.get(page.offsets[number])
+        if child is not None:
+            child.used = True
+            return child
+        child = page.read_child(self, number)
+        if keep or not child.is_leaf:
+            self._cache.put(self._cached, page.offsets[number], child)
+        return child
+
+    def _block(self, leaf: Page, number: int, keep: bool = True) -> Block:
+        offset = leaf.offsets[number]
+        block: Block | None = self._cached.get(offset)
         if block is not None:
             block.used = True
             self._cache.hits += 1
             return block
-        return self._read_block(index, number)
-
-    def _read_block(self, index: _Index, number: int) -> Block:
         self._cache.misses += 1
-        block = Block(self._content(*index.place(number)))
-        if self._cache.accepts(block.size_bytes):
-            self._cache.put(self._cached, number, block)
+        block = Block(self.read_part(offset, leaf.lengths[number]))
+        if keep and self._cache.accepts(block.size_bytes):
+            self._cache.put(self._cached, offset, block)
         return block
+
+    def _leaves(
+        self, page: Page, first: bytes, last: bytes, reverse: bool = False, keep: bool = False
+    ) -> Iterable[Page]:
+        """Return the leaves below `page` that may have keys in [first, last). Each is read in its turn."""
+        while not page.is_leaf:
+            keys = page.keys
+            following = bisect_right(keys, first, 1)
+            if following < len(keys) and keys[following] < last:
+                numbers = page.between(first, last)
+                children = (self._child(page, n, keep) for n in numbers[:: -1 if reverse else 1])
+                return (
+                    leaf
+                    for child in children
+                    for leaf in self._leaves(child, first, last, reverse, keep)
+                )
+            page = self._child(page, following - 1, keep)
+        return (page,)
+
+    def _stored_leaves(self, page: Page, offset: int = 0) -> Iterator[Page]:
+        """Read the leaves below `page` from the file. Those before `offset` are left out."""
+        if page.is_leaf:
+            yield page
+            return
+        for number, child_offset in enumerate(page.offsets):
+            if child_offset >= offset:
+                yield from self._stored_leaves(page.read_child(self, number), offset)
 
     # -- reading cells ------------------------------------------------------------------------
 
     def get(self, key: bytes, probe: Probe) -> Slot | None:
         """Return the slot of a key, or None. `probe` is `bloom.probe_of(key)`."""
-        cached = self._cached
-        index: _Index = cached.get(_INDEX) or self._load_index()
-        index.used = True
-        if not may_contain(index.words, probe):
-            return None
-        number = bisect_right(index.keys, key) - 1
-        if number < 0:
-            return None
-        block: Block | None = cached.get(number)
-        if block is None:
-            block = self._read_block(index, number)
-        else:
-            block.used = True
-            self._cache.hits += 1
-        return block.get(key)
+        page: Page = self._cached.get(_ROOT) or self._root()
+        page.used = True
+        while True:
+            if page.words and not may_contain(page.words, probe):
+                return None
+            number = bisect_right(page.keys, key) - 1
+            if number < 0:
+                return None
+            if page.is_leaf:
+                return self._block(page, number).get(key)
+            page = self._child(page, number)
 
     def block_bytes(self, key: bytes, probe: Probe) -> int:
         """Return the stored size of the block that may contain a key, or 0 if none does."""
-        index = self._load_index()
-        if not may_contain(index.words, probe):
-            return 0
-        number = bisect_right(index.keys, key) - 1
-        return 0 if number < 0 else index.place(number)[1]
+        page = self._root()
+        while key >= page.keys[0] and (not page.words or may_contain(page.words, probe)):
+            number = bisect_right(page.keys, key) - 1
+            if page.is_leaf:
+                return page.lengths[number]
+            page = self._child(page, number)
+        return 0
 
     def runs(
         self, first: bytes, last: bytes, reverse: bool = False
     ) -> Iterator[list[tuple[bytes, Slot]]]:
-        """Return the slots with first <= key < last as lists, in ascending or descending order."""
-        if last <= self.properties.first_key or first > self.properties.last_key:
+        """Return the slots with first <= key < last as lists, in ascending or descending order.
+
+        A scan of many rows, such as a backup, does not fill the cache.
+        """
+        properties = self.properties
+        if last <= properties.first_key or first > properties.last_key:
             return
-        index = self._load_index()
-        start = max(0, bisect_right(index.keys, first) - 1)
-        stop = bisect_left(index.keys, last)
-        if reverse:
-            yield from self._backward(index, range(start, stop), first, last)
-        else:
-            yield from self._forward(index, range(start, stop), first, last)
-
-    def _forward(
-        self, index: _Index, numbers: range, first: bytes, last: bytes
-    ) -> Iterator[list[tuple[bytes, Slot]]]:
+        row = first[:HASH_BYTES]
+        is_one_row = row == last[:HASH_BYTES]
+        has_filter = is_one_row and properties.root is not msgspec.UNSET
         limit = FIRST_RUN_CELLS
-        for number in numbers:
-            block = self._block(index, number)
-            position = block.find(first) if number == numbers.start else 0
-            while run := block.forward(position, last, limit):
-                yield run
-                position += len(run)
-                if len(run) < limit and position < len(block):
-                    return
-                limit = min(2 * limit, MAX_RUN_CELLS)
-
-    def _backward(
-        self, index: _Index, numbers: range, first: bytes, last: bytes
-    ) -> Iterator[list[tuple[bytes, Slot]]]:
-        limit = FIRST_RUN_CELLS
-        for number in reversed(numbers):
-            block = self._block(index, number)
-            position = block.find(last) if number == numbers.stop - 1 else len(block)
-            while run := block.backward(position, first, limit):
-                yield run
-                position -= len(run)
-                if len(run) < limit and position > 0:
-                    return
-                limit = min(2 * limit, MAX_RUN_CELLS)
+        for leaf in self._leaves(self._root(), first, last, reverse, is_one_row):
+            numbers = leaf.between(first, last)
+            if (
+                has_filter
+                and leaf.offsets[numbers.start] not in self._cached
+                and not may_contain(leaf.words, probe_of(row))
+            ):
+                continue
+            for number in reversed(numbers) if reverse else numbers:
+                block = self._block(leaf, number, is_one_row)
+                if reverse:
+                    position = block.find(last) if number == numbers[-1] else len(block)
+                    read, bound = block.backward, first
+                else:
+                    position = block.find(first) if number == numbers.start else 0
+                    read, bound = block.forward, last
+                while run := read(position, bound, limit):
+                    yield run
+                    position += -len(run) if reverse else len(run)
+                    if len(run) < limit:
+                        break
+                    limit = min(2 * limit, MAX_RUN_CELLS)
 
     def raw_runs(self, first: bytes, last: bytes) -> Iterator[list[RawCell]]:
         """Return the encoded cells with first <= key < last as lists, in order. Bypasses the cache."""
-        index = self._load_index()
-        start = max(0, bisect_right(index.keys, first) - 1)
-        stop = bisect_left(index.keys, last)
-        for number in range(start, stop):
-            raw = Block(self._content(*index.place(number))).raw()
-            if number in (start, stop - 1):
+        for place in self._places_between(first, last):
+            raw = Block(self.read_part(*place)).raw()
+            if raw[0][0] < first or raw[-1][0] >= last:
                 raw = [cell for cell in raw if first <= cell[0] < last]
             if raw:
                 yield raw
 
+    def _places_between(self, first: bytes, last: bytes) -> Iterator[Place]:
+        for leaf in self._leaves(self._root(), first, last):
+            yield from map(leaf.place, leaf.between(first, last))
+
     def references(self) -> Iterator[list[bytes]]:
         """Return the references of each data block to large values. Bypasses the cache."""
-        return map(self.references_at, self._load_index().places())
+        return map(self.references_at, self._places_between(b"", ABOVE_ALL))
 
-    def references_at(self, place: tuple[int, int]) -> list[bytes]:
+    def references_at(self, place: Place) -> list[bytes]:
         """Return the references of one data block."""
-        content = self._content(*place)
+        content = self.read_part(*place)
         return references_in(content, [cell for _key, cell in Block(content).raw()])
 
+    def stored_bytes(self, first: bytes, last: bytes) -> int:
+        """Return the stored size of the data blocks that may have keys in [first, last)."""
+        return sum(size for _key, size in self._spread(self._root(), first, last, self.size_bytes))
+
     def spread(self, first: bytes, last: bytes) -> list[tuple[bytes, int]]:
-        """Return the first key and stored size of each data block that may have keys in [first, last).
+        """Return the start of the first key, and the stored size, of each of these blocks.
 
         Of very many blocks, neighbours are returned as one.
         """
-        index = self._load_index()
-        start = max(0, bisect_right(index.keys, first) - 1)
-        stop = bisect_left(index.keys, last)
-        step = 1 + max(stop - start, 0) // _MAX_SPREAD
-        found = []
-        for number in range(start, stop, step):
-            offset, size = index.place(min(number + step, stop) - 1)
-            found.append((index.keys[number], offset + size - index.place(number)[0]))
-        return found
+        max_bytes = self.stored_bytes(first, last) // _MIN_SPREAD
+        return list(self._spread(self._root(), first, last, max_bytes))
+
+    def _spread(
+        self, page: Page, first: bytes, last: bytes, max_bytes: int
+    ) -> Iterator[tuple[bytes, int]]:
+        numbers = page.between(first, last)
+        for number in numbers:
+            is_inside = numbers[0] < number < numbers[-1]
+            if page.is_leaf or (is_inside and page.totals[number] <= max_bytes):
+                yield page.keys[number], page.totals[number]
+            else:
+                yield from self._spread(self._child(page, number), first, last, max_bytes)
 
     def verify(self) -> None:
         """Verify all blocks, the order of keys, filter, index and properties. Raises TableDamaged."""
         for _cells in self.verified():
             pass
 
-    def places(self) -> list[tuple[int, int]]:
-        """Return the offset and length of each data block, and verify all other parts of the file."""
+    def places(self, offset: int = 0) -> Iterator[Place]:
+        """Return the place of each data block from `offset` on, and verify the other parts meanwhile."""
         self._read_footer()
-        return list(self._read_index().places())
+        if self.properties.root is not msgspec.UNSET:
+            self.check_block(self._filter_at)
+            self.check_block(self._index_at)
+        for leaf in self._stored_leaves(self._read_root(), offset):
+            places = zip(leaf.offsets, leaf.lengths, strict=True)
+            yield from (place for place in places if place[0] >= offset)
 
-    def check_block(self, place: tuple[int, int]) -> None:
+    def check_block(self, place: Place) -> None:
         """Verify the checksum of a data block in the file. Bypasses the cache."""
-        verify_part(self._pread(*place), self._salt, place[0], self.path)
+        verify_part(self.read_bytes(*place), self._salt, place[0], self.path)
 
     async def check_in_slices(self, pacer: Pacer) -> None:
         """Verify only the checksums, with pauses. Needs a fifth of the time of `verify`."""
@@ -326,19 +362,15 @@ class Table:
 
     def verified(self) -> Iterator[list[RawCell]]:
         """Return the encoded cells of each block, and do the checks of `verify` meanwhile."""
-        index = self._read_index()
         first, previous = b"", b""
         cells = tombstones = data_bytes = 0
         values: Counter[int] = Counter()
-        for first_key, place in zip(index.keys, index.places(), strict=True):
-            block = Block(self._content(*place)).raw()
-            if not block or block[0][0] != first_key:
-                raise TableDamaged(self.path, place[0], "the index does not match the block")
+        for place in self.places():
+            block = Block(self.read_part(*place)).raw()
+            self._check_index([key for key, _raw in block], place)
             for key, raw in block:
                 if key <= previous and cells:
                     raise TableDamaged(self.path, place[0], "keys are out of order")
-                if not may_contain(index.words, probe_of(key)):
-                    raise TableDamaged(self.path, place[0], "a key is missing in the filter")
                 first = first if cells else key
                 previous, cells = key, cells + 1
                 tombstones += is_tombstone(raw)
@@ -357,6 +389,17 @@ class Table:
         ):
             if getattr(found, name) != getattr(self.properties, name):
                 raise TableDamaged(self.path, 0, f"the {what} does not match")
+
+    def _check_index(self, keys: list[bytes], place: Place) -> None:
+        """Verify that the index leads to a block for all its keys."""
+        if not keys or list(self._places_between(keys[0], keys[-1] + b"\0")) != [place]:
+            raise TableDamaged(self.path, place[0], "the index does not match the block")
+        root = self._root()
+        (leaf,) = self._leaves(root, keys[0], keys[0] + b"\0", keep=True)
+        if self.properties.root is not msgspec.UNSET:
+            keys = [*keys, *{key[:HASH_BYTES] for key in keys}]
+        if not all(may_contain(leaf.words or root.words, probe_of(key)) for key in keys):
+            raise TableDamaged(self.path, place[0], "a key is missing in the filter")
 
     # -- references -----------------------------------------------------------------------------
 

@@ -14,15 +14,11 @@ from penncloud.store.lsm.block import (
     RawCell,
     count_tombstones,
     encode_block,
-    encode_cell,
     encode_part,
     references_in,
 )
-from penncloud.store.lsm.bloom import BloomBuilder
-from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.table import (
-    BLOCK_AT,
     FOOTER,
     FOOTER_CRC,
     FORMAT_VERSION,
@@ -30,6 +26,7 @@ from penncloud.store.lsm.table import (
     Properties,
     count_reference,
 )
+from penncloud.store.lsm.table_index import IndexWriter
 
 
 class TableWriter:
@@ -46,12 +43,11 @@ class TableWriter:
         self._salt = salt
         self._block_bytes = options.block_bytes
         self._compress = options.compression == "zstd"
-        self._filter = BloomBuilder(cells, options.bloom_bits_per_key)
         # Keys and encoded cells of the next block.
         self._keys: list[bytes] = []
         self._block: list[bytes] = []
         self._pending_bytes = 0
-        self._index: list[bytes] = []
+        self._index = IndexWriter(options.bloom_bits_per_key)
         self._first_key = self._last_key = b""
         self._cells = self._tombstones = self._data_bytes = 0
         self._values: Counter[int] = Counter()
@@ -79,8 +75,7 @@ class TableWriter:
         keys, block = self._keys, self._block
         content = encode_block(block)
         place = self._append(content)
-        self._index.append(encode_cell(keys[0], StoredCell(0, BLOCK_AT.pack(*place))))
-        self._filter.add(keys)
+        self._index.add(keys, place, self._append)
         if not self._cells:
             self._first_key = keys[0]
         self._last_key = keys[-1]
@@ -106,6 +101,7 @@ class TableWriter:
             self._finish_block()
         if not self._cells:
             return None
+        root, filter_at, index_at = self._index.finish(self._append)
         properties = Properties(
             self._cells,
             self._tombstones,
@@ -113,12 +109,9 @@ class TableWriter:
             self._first_key,
             self._last_key,
             self._values,
+            root or msgspec.UNSET,
         )
-        places = (
-            *self._append(self._filter.finish()),
-            *self._append(encode_block(self._index)),
-            *self._append(msgspec.msgpack.encode(properties)),
-        )
+        places = (*filter_at, *index_at, *self._append(msgspec.msgpack.encode(properties)))
         footer = FOOTER.pack(MAGIC, FORMAT_VERSION, self._salt, *places)
         parts = [footer, FOOTER_CRC.pack(google_crc32c.value(footer))]
         self._write(parts)

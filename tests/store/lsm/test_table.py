@@ -12,7 +12,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.lsm.block import Block, decode_part, encode_block, encode_cell, encode_part
-from penncloud.store.lsm.bloom import BloomBuilder, may_contain, probe_of
+from penncloud.store.lsm.bloom import build_filter, may_contain, probe_of
 from penncloud.store.lsm.cache import BlockCache, Cached
 from penncloud.store.lsm.errors import NewerFormat, TableDamaged
 from penncloud.store.lsm.keys import ABOVE_ALL
@@ -123,9 +123,7 @@ class BlockTests(SynchronousTestCase):
 class BloomTests(SynchronousTestCase):
     def test_false_positives(self) -> None:
         """With 12 bits per key, all added keys are found, and about 1 % of others."""
-        builder = BloomBuilder(10_000, 12)
-        builder.add(b"key %d" % number for number in range(10_000))
-        words = builder.finish()
+        words = build_filter([b"key %d" % number for number in range(10_000)], 12)
         self.assertTrue(all(may_contain(words, probe_of(b"key %d" % n)) for n in range(10_000)))
         wrong = sum(may_contain(words, probe_of(b"other %d" % n)) for n in range(20_000))
         self.assertLess(wrong, 20_000 * 0.012)
@@ -134,9 +132,7 @@ class BloomTests(SynchronousTestCase):
         """More bits per key lead to fewer false positives."""
 
         def wrong(bits: int) -> int:
-            builder = BloomBuilder(2000, bits)
-            builder.add(b"key %d" % number for number in range(2000))
-            words = builder.finish()
+            words = build_filter([b"key %d" % number for number in range(2000)], bits)
             return sum(may_contain(words, probe_of(b"other %d" % n)) for n in range(5000))
 
         self.assertGreater(wrong(4), 3 * wrong(8))
@@ -144,7 +140,7 @@ class BloomTests(SynchronousTestCase):
 
     def test_empty(self) -> None:
         """An empty filter contains no keys."""
-        self.assertFalse(may_contain(BloomBuilder(0, 12).finish(), probe_of(b"key")))
+        self.assertFalse(may_contain(build_filter([], 12), probe_of(b"key")))
 
 
 class CacheTests(SynchronousTestCase):
