@@ -130,7 +130,7 @@ class Coordinator(Role, frozen=True, kw_only=True):
 class Storage(Role, frozen=True, kw_only=True):
     port: int = 8700
     data_dir: str = "penncloud-data/storage"
-    split_bytes: int = 50_000_000
+    split_bytes: int = 0
     memtable_bytes: int = 32 * 1024 * 1024
     large_value_bytes: int = 64 * 1024
     checkpoint_writes: int = 0

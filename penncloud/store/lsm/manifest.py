@@ -22,12 +22,14 @@ from penncloud.store.lsm.record import decode, encode
 FORMAT_VERSION: Final = 2
 
 
-class TableRef(msgspec.Struct, frozen=True):
+class TableRef(msgspec.Struct, frozen=True, omit_defaults=True):
     """A table file, with its number, size and number of cells. Several tablets can share it after a split."""
 
     file: int
     bytes: int
     cells: int
+    # The older tables have the cells of the tablet as they were at this version. 0: unknown.
+    after: int = 0
 
 
 class TabletState(msgspec.Struct, frozen=True, rename={"entry_epoch": "entry_cfg"}):

@@ -29,7 +29,7 @@ class EngineOptions:
     large_value_bytes: int = 64 * 1024
     # Size at which a new value file is started.
     value_file_bytes: int = 256 * MIB
-    compression: Literal["none", "zstd"] = "none"
+    compression: Literal["none", "zstd"] = "zstd"
     # Rate at which files are verified in the background. 0: never.
     scrub_bytes_per_s: int = 0
     # Pause before each round of this verification.

@@ -394,9 +394,9 @@ class Store:
         self.memory_bytes = sum(store.memory_bytes for store in self.tablets.values())
 
 
-def reference(table: Table) -> TableRef:
+def reference(table: Table, after: int = 0) -> TableRef:
     """Return the entry of a table in the manifest."""
-    return TableRef(table.number, table.size_bytes, table.properties.cells)
+    return TableRef(table.number, table.size_bytes, table.properties.cells, after)
 
 
 async def build_table(store: Store, runs: Iterator[list[RawCell]], max_cells: int) -> Table | None:

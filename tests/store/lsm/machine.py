@@ -29,6 +29,7 @@ SMALL = EngineOptions(
     block_cache_bytes=20_000,
     large_value_bytes=1_000,
     value_file_bytes=20_000,
+    compression="none",
 )
 
 
