@@ -8,7 +8,9 @@ from __future__ import annotations
 import os
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Hashable
+from contextlib import suppress
 from functools import lru_cache
+from pathlib import Path
 from typing import Any, Final, Generic, ParamSpec, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
 
@@ -19,8 +21,12 @@ ENTRY_BYTES: Final = 400
 # The caches of a process take so many percent of the memory per core, because each core can have a worker.
 MEMORY_PERCENT: Final = 20
 MIN_BUDGET_BYTES: Final = 96 * 1024 * 1024
+# With the store and the code, a cloud in one process then stays within 512 MB.
+MAX_BUDGET_BYTES: Final = 160 * 1024 * 1024
 # A full budget frees two such parts, so that the caches are rarely added up.
 _PARTS: Final = 256
+# The file with the limit of a control group, by controller: in version 2, and in version 1.
+_MEMORY_LIMITS: Final = {"": "memory.max", "memory": "memory.limit_in_bytes"}
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
@@ -51,7 +57,8 @@ class Budget:
 
     @classmethod
     def for_machine(cls, memory_bytes: int, cores: int) -> Budget:
-        return cls(max(MIN_BUDGET_BYTES, memory_bytes // cores * MEMORY_PERCENT // 100))
+        share_bytes = memory_bytes // cores * MEMORY_PERCENT // 100
+        return cls(min(max(MIN_BUDGET_BYTES, share_bytes), MAX_BUDGET_BYTES))
 
     def spend(self, size_bytes: int) -> None:
         """Count what a cache has just added."""
@@ -65,9 +72,24 @@ class Budget:
         self._free_bytes = free
 
 
-_OF_PROCESS: Final = Budget.for_machine(
-    os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), os.cpu_count() or 1
-)
+def usable_memory_bytes(root: Path = Path("/")) -> int:
+    """Return the memory of the machine, or the limit of this process's control groups if that is lower."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    try:
+        lines = (root / "proc/self/cgroup").read_text(errors="replace").splitlines()
+    except OSError:
+        lines = []
+    for line in lines:
+        _, controller, name = line.split(":", 2)
+        if controller in _MEMORY_LIMITS:
+            top, group = root / "sys/fs/cgroup" / controller, Path(name.lstrip("/"))
+            for each in (group, *group.parents):
+                with suppress(OSError, ValueError):  # Without a limit, it is missing or says "max".
+                    limits.append(int((top / each / _MEMORY_LIMITS[controller]).read_text()))
+    return min(limits)
+
+
+_OF_PROCESS: Final = Budget.for_machine(usable_memory_bytes(), os.cpu_count() or 1)
 
 
 class Cache(Generic[_K, _V]):

@@ -134,11 +134,11 @@ class Storage(Role, frozen=True, kw_only=True):
     memtable_bytes: int = 32 * 1024 * 1024
     large_value_bytes: int = 64 * 1024
     checkpoint_writes: int = 0
-    block_cache_bytes: int = 32 * 1024 * 1024
+    block_cache_bytes: int | Literal["auto"] = "auto"
     transfer_bytes_per_s: int = 64 * 1024 * 1024
     transfers: int = 4
     quarantine_bytes: int = 64 * 1024 * 1024
-    scrub_bytes_per_s: int = 4 * 1024 * 1024
+    scrub_bytes_per_s: int | Literal["auto"] = "auto"
     scrub_rest_s: float = 600.0
     reserve_bytes: int = 0
     pipeline_depth: int = 256
@@ -324,7 +324,7 @@ def plain_value(key: str, value: Any, where: str) -> Any:
     try:
         if isinstance(value, str) and key == "quota_gb":
             return 0 if value.strip() == "0" else (parse_quota(value) or 0) / GB
-        if isinstance(value, str) and is_size(key):
+        if isinstance(value, str) and is_size(key) and value != "auto":
             return round(parse_size(value))
     except BadSize as error:
         raise ConfigurationError(f"{where}: {key}: {error}") from error

@@ -1,6 +1,8 @@
+from pathlib import Path
+
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.cache import ENTRY_BYTES, Budget, Cache, memoized
+from penncloud.platform.cache import ENTRY_BYTES, Budget, Cache, memoized, usable_memory_bytes
 from penncloud.platform.monitoring.metrics import process_registry
 
 
@@ -28,6 +30,24 @@ class CacheTests(SynchronousTestCase):
         self.assertEqual(list(filter(cache.get, "ab")), ["a"])
 
 
+class MemoryTests(SynchronousTestCase):
+    def test_lowest_limit_of_the_control_groups(self) -> None:
+        for line, limited in (
+            ("0::/a/b", "a/memory.max"),
+            ("4:memory:/a/b", "memory/memory.limit_in_bytes"),
+        ):
+            root = Path(self.mktemp())
+            self.assertGreater(usable_memory_bytes(root), 5000)
+            for name, text in (
+                ("proc/self/cgroup", line),
+                ("sys/fs/cgroup/a/b/memory.max", "max"),
+                (f"sys/fs/cgroup/{limited}", "5000"),
+            ):
+                (root / name).parent.mkdir(parents=True, exist_ok=True)
+                (root / name).write_text(text + "\n")
+            self.assertEqual(usable_memory_bytes(root), 5000)
+
+
 class BudgetTests(SynchronousTestCase):
     def test_caches_stay_within_a_fifth_of_a_small_machine_and_small_ones_lose_nothing(self):
         budget = Budget.for_machine(512_000_000, cores=1)
@@ -39,6 +59,12 @@ class BudgetTests(SynchronousTestCase):
                 self.assertLessEqual(sum(each.size_bytes for each in caches), 102_400_000)
         self.assertGreater(min(each.size_bytes for each in large), 3_000_000)
         self.assertTrue(small.get("session") and all(each.get(199) for each in large))
+
+    def test_caches_are_bounded_on_a_large_machine(self):
+        cache = Cache("test", 10**9, Budget.for_machine(10**11, cores=2))
+        for key in range(500):
+            cache.put(key, True, size_bytes=1_000_000)
+        self.assertLess(cache.size_bytes, 170_000_000)
 
     def test_replaced_values_and_dropped_caches_take_no_room(self):
         budget = Budget(4 * ENTRY_BYTES)

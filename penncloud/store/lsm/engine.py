@@ -119,7 +119,7 @@ class Engine:
         requested flushes and compactions that have not started, fail with Overloaded.
         """
         self._appender.close()
-        self._scrubber.close()
+        await self._scrubber.close()
         await self._flusher.close()
         await self._compactor.close()
         await self._collector.close()
@@ -473,11 +473,7 @@ def _register_gauges(registry: CollectorRegistry, store: Store, appender: Append
         "Largest number of tables of one tablet",
         lambda: max((len(tablet.tables) for tablet in tablets.values()), default=0),
     )
-    gauge(
-        "table_bytes",
-        "Size of the table files in use",
-        lambda: sum(table.size_bytes for table in tables.values()),
-    )
+    gauge("table_bytes", "Size of the table files in use", lambda: store.table_bytes)
     gauge("stalled_appends", "Appends that wait for a flush", lambda: appender.waiting)
     gauge("value_files", "Files with large values", lambda: store.values.count)
     gauge("cache_hits", "Blocks found in the cache", lambda: cache.hits)

@@ -78,7 +78,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """Content of the manifest.
 
     `next_file` is the number of the next new file. `log_from` is the first log segment to read at startup
-    (0: all segments). What was deleted before the Unix time `purged_at` is in no file.
+    (0: all segments). What was deleted before the Unix time `purged_at` is in no file. `scrubbed` is the
+    table and offset at which an unfinished round of `scrub` continues.
     """
 
     next_file: int = 1
@@ -86,6 +87,7 @@ class Manifest(msgspec.Struct, frozen=True):
     tablets: dict[int, TabletState] = {}
     incoming: dict[int, IncomingTablet] = {}
     purged_at: int | msgspec.UnsetType = msgspec.UNSET
+    scrubbed: tuple[int, int] | msgspec.UnsetType = msgspec.UNSET
 
     def with_incoming(self, tablet: int, state: IncomingTablet | None) -> Manifest:
         """Return the manifest with the transfer of a tablet changed, added, or (None) removed."""

@@ -7,6 +7,8 @@ from typing import Literal
 from attrs import frozen
 
 MIB = 1024 * 1024
+# Bytes of tables for which the cache grows by one. Their indexes take about this share.
+_STORED_PER_CACHED = 64
 
 
 @frozen
@@ -19,23 +21,31 @@ class EngineOptions:
     checkpoint_writes: int = 0
     # Size of the cache for blocks of tables.
     block_cache_bytes: int = 32 * MIB
+    # The most by which that cache grows with the tables.
+    cache_growth_bytes: int = 0
     # Size at which a log segment is closed.
     segment_bytes: int = 16 * MIB
     # Approximate size of a table's blocks. Each read verifies a whole block.
     block_bytes: int = 8 * 1024
-    # Size of the Bloom filter. With 10 bits per key, about 1% of the lookups of missing keys read a block.
+    # Size of the Bloom filter. With 12 bits per key, about 1% of the lookups of missing keys read a block.
     bloom_bits_per_key: int = 12
     # Values of at least this size are stored in value files, see `values`.
     large_value_bytes: int = 64 * 1024
     # Size at which a new value file is started.
     value_file_bytes: int = 256 * MIB
     compression: Literal["none", "zstd"] = "zstd"
-    # Rate at which files are verified in the background. 0: never.
-    scrub_bytes_per_s: int = 0
+    # Rate at which files are verified in the background. 0: never. "auto": see `scrub`.
+    scrub_bytes_per_s: int | Literal["auto"] = 0
     # Pause before each round of this verification.
     scrub_rest_s: float = 600.0
     # Free disk space below which no checkpoints are received, and deleted data is removed sooner. 0: never.
     reserve_bytes: int = 0
+
+    def cache_bytes(self, table_bytes: int) -> int:
+        """Return the size of the cache for tables of this total size."""
+        return self.block_cache_bytes + min(
+            self.cache_growth_bytes, table_bytes // _STORED_PER_CACHED
+        )
 
     @property
     def log_bytes(self) -> int:

@@ -3,26 +3,50 @@
 Each round reads all tables, large values and meta files, at a limited rate. There is a pause before each
 round. A corrupt block or value is reported for every tablet that uses its table. A corrupt meta
 file is replaced by a new checkpoint, with what the owner has in memory.
+
+The automatic rate is so low that an idle server does about the same work with any usual amount of data. A
+round can then take days, so the manifest records how far it has come.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, Final
 
-from twisted.internet.defer import Deferred
+import msgspec
+from twisted.internet.defer import Deferred, DeferredLock
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.errors import PennCloudError
+from penncloud.platform.errors import DiskError, PennCloudError
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher
 from penncloud.store.lsm.store import Store, read_blob
 from penncloud.store.lsm.table import Table
+from penncloud.store.lsm.table_index import Place
 from penncloud.store.lsm.tablet import TabletStore
 
 # Bytes that are read between two pauses.
 _STEP_BYTES: Final = 64 * 1024
+# The automatic rate completes a round in this time, within the two limits.
+ROUND_S: Final = 14 * 24 * 3600
+MIN_BYTES_PER_S: Final = 128 * 1024
+_MAX_BYTES_PER_S: Final = 4 * 1024 * 1024
+# A server with less data uses the highest rate, because it is done in seconds.
+_LITTLE_BYTES: Final = 16 * 1024 * 1024
+# A restart repeats at most so much of a round.
+SAVE_S: Final = 3600.0
+# A table that was removed during a pause is closed after this time.
+_MAX_PAUSE_S: Final = 1.0
+
+
+def automatic_rate(stored_bytes: int) -> int:
+    """Return the bytes to read in a second."""
+    if stored_bytes < _LITTLE_BYTES:
+        return _MAX_BYTES_PER_S
+    return min(max(stored_bytes // ROUND_S, MIN_BYTES_PER_S), _MAX_BYTES_PER_S)
 
 
 class Scrubber:
@@ -36,6 +60,9 @@ class Scrubber:
         self._next_round: Any = None
         self._pause: Deferred[None] | None = None
         self._closed = False
+        self._bytes_per_s = 0
+        self._saved_at = 0.0
+        self._saving = DeferredLock()
         # Completed rounds since the start.
         self.rounds = 0
 
@@ -44,13 +71,15 @@ class Scrubber:
         if self._store.options.scrub_bytes_per_s:
             self._schedule()
 
-    def close(self) -> None:
+    async def close(self) -> None:
         """Stop, even in the middle of a round."""
         self._closed = True
         if self._next_round is not None:
             self._next_round.cancel()
             self._next_round = None
         self._end_pause()
+        async with self._saving:
+            pass
 
     def _schedule(self) -> None:
         delay = self._store.options.scrub_rest_s
@@ -69,12 +98,17 @@ class Scrubber:
 
     async def _check_files(self) -> None:
         store = self._store
+        rate = store.options.scrub_bytes_per_s
+        self._bytes_per_s = automatic_rate(self._stored_bytes()) if rate == "auto" else rate
+        self._saved_at = store.clock.seconds()
+        saved = store.manifest.scrubbed
+        first, offset = (0, 0) if saved is msgspec.UNSET or self.rounds else saved
         for number in sorted(store.tables):
             table = store.tables.get(number)
-            if table is not None:
+            if table is not None and number >= first and not self._closed:
                 table.retain()
                 try:
-                    await self._check_table(table)
+                    await self._check_table(table, offset if number == first else 0)
                 finally:
                     store.release_table(table)
         for number in sorted(store.tablets):
@@ -84,21 +118,36 @@ class Scrubber:
                 await self._check_meta(number, tablet.state.meta)
             if self._closed:
                 return
+        if store.manifest.scrubbed and not self._closed:
+            await self._save(msgspec.UNSET)
+
+    def _stored_bytes(self) -> int:
+        values = (table.properties.values for table in self._store.tables.values())
+        return self._store.table_bytes + sum(sum(sizes.values()) for sizes in values)
+
+    async def _save(self, position: tuple[int, int] | msgspec.UnsetType) -> None:
+        self._saved_at = self._store.clock.seconds()
+        with suppress(DiskError):  # It only saves work after a restart.
+            async with self._saving:
+                await self._store.edit(lambda old: msgspec.structs.replace(old, scrubbed=position))
 
     def _must_stop(self, table: Table) -> bool:
         """While a removed table is open, its deleted values cannot be purged."""
         return self._closed or table.is_removed
 
-    async def _check_table(self, table: Table) -> None:
+    async def _check_table(self, table: Table, offset: int) -> None:
         read_bytes = 0
-        for place in self._blocks(table):
+        for place in self._blocks(table, offset):
             if self._must_stop(table):
                 return
+            if self._store.clock.seconds() - self._saved_at >= SAVE_S:
+                await self._save((table.number, place[0]))
             references: list[bytes] = []
             try:
-                table.check_block(place)
                 if table.properties.values:
                     references = table.references_at(place)
+                else:
+                    table.check_block(place)
             except TableDamaged as error:
                 self._report(table, error)
             read_bytes += place[1]
@@ -109,11 +158,11 @@ class Scrubber:
                     self._store.values.read(reference)
                 except TableDamaged as error:
                     self._report(table, error)
-                await self._limit_rate(size_of(reference))
+                await self._limit_rate(size_of(reference), table)
             if read_bytes >= _STEP_BYTES:
-                await self._limit_rate(read_bytes)
+                await self._limit_rate(read_bytes, table)
                 read_bytes = 0
-        await self._limit_rate(read_bytes)
+        await self._limit_rate(read_bytes, table)
 
     async def _check_latest_values(self, tablet: TabletStore) -> None:
         """Check the large values to which the memtables refer."""
@@ -132,12 +181,11 @@ class Scrubber:
                     tablet.add_corrupt_block(error)
                 await self._limit_rate(size_of(cell.reference))
 
-    def _blocks(self, table: Table) -> list[tuple[int, int]]:
+    def _blocks(self, table: Table, offset: int) -> Iterator[Place]:
         try:
-            return list(table.places())
+            yield from table.places(offset)
         except TableDamaged as error:
             self._report(table, error)
-            return []
 
     def _report(self, table: Table, error: TableDamaged) -> None:
         for tablet in list(self._store.tablets.values()):
@@ -161,13 +209,16 @@ class Scrubber:
                     error=failure,
                 )
 
-    async def _limit_rate(self, read_bytes: int) -> None:
-        """Pause for the time that `read_bytes` take at the configured rate."""
-        if self._closed or not read_bytes:
-            return
+    async def _limit_rate(self, read_bytes: int, table: Table | None = None) -> None:
+        """Pause for the time that `read_bytes` take at the rate of this round. `table` is held open."""
+        seconds = read_bytes / self._bytes_per_s
+        while seconds > 0 and not (self._closed if table is None else self._must_stop(table)):
+            await self._sleep(min(seconds, _MAX_PAUSE_S))
+            seconds -= _MAX_PAUSE_S
+
+    async def _sleep(self, seconds: float) -> None:
         pause: Deferred[None] = Deferred()
         self._pause = pause
-        seconds = read_bytes / self._store.options.scrub_bytes_per_s
         call = self._store.clock.callLater(seconds, self._end_pause)
         await pause
         if call.active():

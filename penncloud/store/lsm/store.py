@@ -118,6 +118,8 @@ class Store:
         self.manifest = Manifest()
         self.tablets: dict[int, TabletStore] = {}
         self.tables: dict[int, Table] = {}
+        # Total size of the open tables.
+        self.table_bytes = 0
         self.cache = BlockCache(options.block_cache_bytes)
         self.values = ValueFiles(disk, VALUES, self.new_file, options.value_file_bytes)
         # Number of open snapshots.
@@ -313,12 +315,18 @@ class Store:
         if table is None:
             table = Table(self.disk, table_path(number), number, self.cache)
             self.tables[number] = table
+            self._add_table_bytes(table.size_bytes)
             return table
         return table.retain()
 
     def release_table(self, table: Table) -> None:
         if table.release():
             self.tables.pop(table.number, None)
+            self._add_table_bytes(-table.size_bytes)
+
+    def _add_table_bytes(self, size_bytes: int) -> None:
+        self.table_bytes += size_bytes
+        self.cache.limit_bytes = self.options.cache_bytes(self.table_bytes)
 
     async def write_meta(self, blob: bytes) -> int:
         """Write the owner's data to a new meta file. Return its number, or 0 if there is no data."""

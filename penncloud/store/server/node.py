@@ -12,6 +12,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform import config
+from penncloud.platform.cache import usable_memory_bytes
 from penncloud.platform.connections.listening import listen_internal, port_of
 from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
@@ -342,6 +343,12 @@ def _engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
     defaults = EngineOptions()
     # Space for the log, the memtables, and the compaction of a large tablet.
     working_bytes = 4 * role.memtable_bytes + 2 * (role.split_bytes or FIRST_SPLIT_BYTES)
+    if role.block_cache_bytes == "auto":
+        cache_bytes = defaults.block_cache_bytes
+        # The operating system caches the files too, so a larger cache would gain little.
+        growth_bytes = min(2 * cache_bytes, usable_memory_bytes() // 64)
+    else:
+        cache_bytes, growth_bytes = role.block_cache_bytes, 0
     return EngineOptions(
         # Small memtables need only a short log.
         segment_bytes=min(defaults.segment_bytes, role.memtable_bytes),
@@ -349,7 +356,8 @@ def _engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
         large_value_bytes=role.large_value_bytes,
         value_file_bytes=8 * role.memtable_bytes,
         checkpoint_writes=role.checkpoint_writes,
-        block_cache_bytes=role.block_cache_bytes,
+        block_cache_bytes=cache_bytes,
+        cache_growth_bytes=growth_bytes,
         scrub_bytes_per_s=role.scrub_bytes_per_s,
         scrub_rest_s=role.scrub_rest_s,
         reserve_bytes=role.reserve_bytes or default_reserve_bytes(disk, working_bytes),
@@ -371,5 +379,5 @@ def _check_role(role: config.Storage) -> None:
         ("split_bytes", 64 * 1024 if role.split_bytes else 0),
         ("reserve_bytes", 0),
     ):
-        if getattr(role, key) < minimum:
+        if (value := getattr(role, key)) != "auto" and value < minimum:
             raise ConfigurationError(f"[storage]: {key}: must be at least {minimum}")

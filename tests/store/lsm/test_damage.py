@@ -8,6 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.lsm.errors import TabletDamaged
 from penncloud.store.lsm.keys import HASH_SPACE
+from penncloud.store.lsm.scrub import MIN_BYTES_PER_S, ROUND_S, SAVE_S, automatic_rate
 from tests.store.lsm.machine import SMALL, Machine, put
 
 _REST_S = 60.0
@@ -53,6 +54,26 @@ class DamageTests(SynchronousTestCase):
         self.assertGreater(machine.engine.scrubs, 1)
         self.assertIn("checksum", machine.engine.damage(2))
         self.assertEqual(machine.engine.damage(1), "")
+
+    def test_scrub_continues_after_a_restart(self) -> None:
+        """Restarts that are more frequent than rounds do not hide damage, and the next round reads all."""
+        machine = self.machine
+        machine.options = evolve(_OPTIONS, scrub_bytes_per_s=1)
+        machine.reopen(crash=False)
+        machine.settle(2 * SAVE_S)
+        self._flip(1)
+        self._flip(2)
+        machine.options = _OPTIONS
+        machine.reopen(crash=True)
+        machine.settle(1.5 * _REST_S)
+        self.assertEqual([bool(machine.engine.damage(n)) for n in (1, 2)], [False, True])
+        machine.reopen(crash=True)
+        machine.settle(1.5 * _REST_S)
+        self.assertIn("checksum", machine.engine.damage(1))
+
+    def test_automatic_rate_grows_only_to_end_a_round_in_time(self) -> None:
+        self.assertEqual({automatic_rate(10**8), automatic_rate(10**11)}, {MIN_BYTES_PER_S})
+        self.assertEqual(automatic_rate(10**12), 10**12 // ROUND_S)
 
     def test_logged_once(self) -> None:
         """Each corrupt block is logged once, and each tablet is reported once."""

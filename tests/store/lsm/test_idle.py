@@ -55,3 +55,21 @@ class IdleTests(SynchronousTestCase):
         self.wait()
         self.assertLess(self.machine.metric("cache_bytes"), len(VALUE))
         self.assertEqual(self.engine.get(1, b"row", b"1/0").value, VALUE)
+
+
+class CacheSizeTests(SynchronousTestCase):
+    def test_cache_grows_with_the_tables_up_to_its_limit(self) -> None:
+        for growth_bytes, expected in ((0, 100_000), (10_000, 110_000), (10**6, 130_000)):
+            options = EngineOptions(
+                block_cache_bytes=100_000,
+                cache_growth_bytes=growth_bytes,
+                block_bytes=500,
+                compression="none",
+            )
+            machine = Machine(options=options)
+            machine.open()
+            machine.run(machine.engine.create_tablet(1, 0, HASH_SPACE))
+            machine.write(1, 1, *(put("row", str(n), bytes(900)) for n in range(2000)))
+            machine.run(machine.engine.checkpoint(1))
+            list(machine.engine.scan(1, b"row"))
+            self.assertApproximates(machine.metric("cache_bytes"), expected, 4000)
