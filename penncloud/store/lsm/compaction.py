@@ -193,12 +193,13 @@ class Compactor(BackgroundWorker[_Job]):
 
             def change(manifest: Manifest) -> Manifest:
                 state = manifest.tablets.get(tablet.tablet)
-                if state is None or not replaced <= {ref.file for ref in state.tables}:
+                if state is None or not store.is_open(tablet):
                     raise NoSuchTablet(tablet.tablet)
                 first = next(n for n, ref in enumerate(state.tables) if ref.file in replaced)
                 kept = [ref for ref in state.tables if ref.file not in replaced]
                 if output is not None:
-                    kept.insert(first, reference(output))
+                    after = 0 if has_oldest else state.tables[first + len(inputs) - 1].after
+                    kept.insert(first, reference(output, after))
                 new = msgspec.structs.replace(
                     state,
                     tables=tuple(kept),

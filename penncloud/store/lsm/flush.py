@@ -225,6 +225,7 @@ class Flusher(BackgroundWorker[_Job]):
                 state = manifest.tablets.get(tablet.tablet)
                 if state is None or not store.is_open(tablet):
                     raise NoSuchTablet(tablet.tablet)
+                added = () if table is None else (reference(table, state.version),)
                 new: TabletState = msgspec.structs.replace(
                     state,
                     checkpoint_no=state.checkpoint_no + 1,
@@ -232,7 +233,7 @@ class Flusher(BackgroundWorker[_Job]):
                     entry_epoch=entry_epoch,
                     log_position=position,
                     meta=state.meta if meta is None else meta,
-                    tables=state.tables if table is None else (reference(table), *state.tables),
+                    tables=(*added, *state.tables),
                     deleted_bytes=state.deleted_bytes + deletions.size_bytes,
                 )
                 return manifest.with_tablet(tablet.tablet, new)
