@@ -20,7 +20,7 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from queue import SimpleQueue
 from typing import Any, Final
 
@@ -38,9 +38,8 @@ _Work = Callable[[], Callable[[], None] | None]
 _WRITE_BYTES: Final = 1024 * 1024
 # Size of one step of preallocation.
 _PREALLOCATE_BYTES: Final = 1024 * 1024
-# The page cache marks a whole unit of a large write as dirty when a part of it changes, so write in
-# small units.
-_ZEROS: Final = bytes(16 * 1024)
+# Linux reads at least so much in advance when it is asked to.
+_ZEROS: Final = bytes(128 * 1024)
 # IOV_MAX on Linux
 _MAX_BUFFERS: Final = 1024
 # Python has no function for holes in files. Flags of fallocate(2):
@@ -216,8 +215,13 @@ class _RealAppendFile:
         stop = min(start + _PREALLOCATE_BYTES, self._fill_to)
         self._filled = start
         try:
+            os.ftruncate(self._fd, stop)
             while self._filled < stop:
                 zeros = memoryview(_ZEROS)[: stop - self._filled]
+                # This puts single pages into the cache. The write would create one large unit, all of
+                # which each later append marks as dirty.
+                with suppress(OSError):
+                    os.posix_fadvise(self._fd, self._filled, len(zeros), os.POSIX_FADV_WILLNEED)
                 self._filled += os.pwrite(self._fd, zeros, self._filled)
             self._disk.calls.sync(self._fd)
         except OSError as error:
