@@ -51,7 +51,7 @@ def merge_tables(directory: str, job: MergeJob) -> bool:
     output = files.create(job.output)
     try:
         writer = TableWriter(output.write, max_cells, job.salt, options)
-        for run in surviving(tables, job.low, job.high, job.drop_tombstones):
+        for run in surviving(tables, job.low, job.high, job.drop_tombstones, job.hiding):
             writer.add(run)
         properties = writer.finish()
         output.sync()

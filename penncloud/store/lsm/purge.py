@@ -12,20 +12,20 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Final
+from weakref import WeakSet
 
 from twisted.internet.defer import DeferredLock
 from twisted.internet.task import deferLater
 
 from penncloud.platform.errors import DiskFull, PennCloudError
 from penncloud.store.lsm.background import Pacer
-from penncloud.store.lsm.bloom import probe_of
-from penncloud.store.lsm.compaction import Compactor
+from penncloud.store.lsm.compaction import Compactor, hides_cells
 from penncloud.store.lsm.errors import Overloaded
 from penncloud.store.lsm.flush import Flusher
-from penncloud.store.lsm.keys import ABOVE_ALL
 from penncloud.store.lsm.manifest import Manifest
 from penncloud.store.lsm.sizes import has_foreign_rows
 from penncloud.store.lsm.store import LOG, TABLES, VALUES, Store
+from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.tablet import TabletStore
 from penncloud.store.lsm.value_collector import ValueCollector
 
@@ -46,6 +46,8 @@ class FilePurger:
         self._collector = collector
         self._lock = DeferredLock()
         self._recorded: Manifest | None = None
+        # That stays true, because older tables get no new keys.
+        self._hiding_nothing: WeakSet[Table] = WeakSet()
 
     async def purge(self) -> None:
         store = self._store
@@ -129,15 +131,11 @@ class FilePurger:
         tables = [table.retain() for table in tablet.tables]
         try:
             for index, table in enumerate(tables[:-1]):
-                older = tables[index + 1 :]
-                for run in table.raw_runs(b"", ABOVE_ALL):
-                    for key, _cell in run:
-                        probe = probe_of(key)
-                        if any(each.get(key, probe) is not None for each in older):
-                            return True
-                    if pacer.due():
-                        await pacer.rest()
-                        self._check_open()
+                if table not in self._hiding_nothing:
+                    older = tables[index + 1 :]
+                    if await hides_cells(table, older, pacer, lambda: self._flusher.is_closed):
+                        return True
+                    self._hiding_nothing.add(table)
         finally:
             for table in tables:
                 self._store.release_table(table)

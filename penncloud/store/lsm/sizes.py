@@ -19,8 +19,6 @@ from penncloud.store.lsm.memtable import LARGE_VALUE_SHARE, LargeCell, Memtable,
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.tablet import TabletStore
 
-# Assumed size of a deleted cell that shares its block with others.
-_SMALL_CELL_BYTES: Final = 256
 # Keys that are looked up in about the time that other steps of a `Pacer` take.
 _KEYS_PER_STEP: Final = 32
 
@@ -78,7 +76,7 @@ async def find_deletions(
     """Look up the keys of the tombstones of `memtables` in the filters of `tables`.
 
     `tables` are ordered from new to old. A cell larger than `block_bytes` has a block of its own, so its
-    size is known. Raises TableDamaged.
+    size is known. Others count as average cells of their table. Raises TableDamaged.
     """
     size = checked = 0
     absent = set()
@@ -90,7 +88,8 @@ async def find_deletions(
             for table in tables:
                 found = table.block_bytes(key, probe)
                 if found:
-                    size += found if found > 2 * block_bytes else min(found, _SMALL_CELL_BYTES)
+                    average = table.size_bytes // table.properties.cells
+                    size += found if found > 2 * block_bytes else min(found, average)
                     slot = table.get(key, probe) if table.properties.values else None
                     if isinstance(slot, LargeCell):
                         size += size_of(slot.reference)

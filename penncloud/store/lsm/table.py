@@ -96,6 +96,8 @@ class Properties(msgspec.Struct, frozen=True):
     last_key: bytes
     values: dict[int, int] = {}
     root: Place | msgspec.UnsetType = msgspec.UNSET
+    # Parts with copies of all references to large values. Small and old tables have none.
+    reference_lists: list[Place] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Table:
@@ -303,7 +305,9 @@ class Table:
             yield from map(leaf.place, leaf.between(first, last))
 
     def references(self) -> Iterator[list[bytes]]:
-        """Return the references of each data block to large values. Bypasses the cache."""
+        """Return the references to large values, in lists. Bypasses the cache."""
+        if lists := self.properties.reference_lists:
+            return (msgspec.msgpack.decode(self.read_part(*place)) for place in lists)
         return map(self.references_at, self._places_between(b"", ABOVE_ALL))
 
     def references_at(self, place: Place) -> list[bytes]:
@@ -345,6 +349,8 @@ class Table:
         if self.properties.root is not msgspec.UNSET:
             self.check_block(self._filter_at)
             self.check_block(self._index_at)
+        for listed in self.properties.reference_lists or ():
+            self.check_block(listed)
         for leaf in self._stored_leaves(self._read_root(), offset):
             places = zip(leaf.offsets, leaf.lengths, strict=True)
             yield from (place for place in places if place[0] >= offset)

@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import accumulate
+from typing import Final
 
 import google_crc32c
 import msgspec
@@ -27,6 +28,9 @@ from penncloud.store.lsm.table import (
     count_reference,
 )
 from penncloud.store.lsm.table_index import IndexWriter
+
+# References in one of `Properties.reference_lists`.
+_LISTED_REFERENCES: Final = 1024
 
 
 class TableWriter:
@@ -51,6 +55,7 @@ class TableWriter:
         self._first_key = self._last_key = b""
         self._cells = self._tombstones = self._data_bytes = 0
         self._values: Counter[int] = Counter()
+        self._references: list[bytes] = []
         self.size_bytes = 0
 
     def add(self, run: Sequence[RawCell]) -> None:
@@ -83,6 +88,7 @@ class TableWriter:
         self._tombstones += count_tombstones(content, block)
         for reference in references_in(content, block):
             count_reference(self._values, reference)
+            self._references.append(reference)
         self._data_bytes += self._pending_bytes
         keys.clear()
         block.clear()
@@ -102,6 +108,10 @@ class TableWriter:
         if not self._cells:
             return None
         root, filter_at, index_at = self._index.finish(self._append)
+        reference_lists = [
+            self._append(msgspec.msgpack.encode(self._references[at : at + _LISTED_REFERENCES]))
+            for at in range(0, len(self._references) if root else 0, _LISTED_REFERENCES)
+        ]
         properties = Properties(
             self._cells,
             self._tombstones,
@@ -110,6 +120,7 @@ class TableWriter:
             self._last_key,
             self._values,
             root or msgspec.UNSET,
+            reference_lists or msgspec.UNSET,
         )
         places = (*filter_at, *index_at, *self._append(msgspec.msgpack.encode(properties)))
         footer = FOOTER.pack(MAGIC, FORMAT_VERSION, self._salt, *places)

@@ -113,5 +113,6 @@ class TombstoneRemover:
 def _merge_work(tablet: TabletStore) -> int:
     """Return the work of flushing a tablet and merging its tables, in cells."""
     return sum(map(len, tablet.memtables)) + sum(
-        table.properties.cells + table.size_bytes // _BYTES_PER_CELL for table in tablet.tables
+        table.properties.cells + table.properties.data_bytes // _BYTES_PER_CELL
+        for table in tablet.tables
     )

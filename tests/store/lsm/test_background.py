@@ -469,7 +469,7 @@ class PickTablesTests(SynchronousTestCase):
     def test_similar_tables(self) -> None:
         """Neighbours of similar size are merged without a large old table."""
         self.assertEqual(pick_tables([1, 1, 1, 1, 100]), (0, 4))
-        self.assertEqual(pick_tables([1, 10, 10, 10, 10, 100]), (1, 5))
+        self.assertEqual(pick_tables([1, 10, 10, 10, 10, 100]), (0, 5))
 
     def test_large_new_tables(self) -> None:
         """All tables are merged if the newer ones together are as large as the oldest."""
@@ -487,7 +487,7 @@ class PickTablesTests(SynchronousTestCase):
                 written += merged
                 sizes[start:end] = [merged]
             self.assertLessEqual(len(sizes), MAX_TABLES)
-        self.assertLess(written / 2000, 16)
+        self.assertLess(written / 2000, 6)
 
     def test_different_sizes(self) -> None:
         """Tables are merged if there are more than `MAX_TABLES`, whatever their sizes."""
