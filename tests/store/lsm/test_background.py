@@ -487,7 +487,7 @@ class PickTablesTests(SynchronousTestCase):
                 written += merged
                 sizes[start:end] = [merged]
             self.assertLessEqual(len(sizes), MAX_TABLES)
-        self.assertLess(written / 2000, 6)
+        self.assertLess(written / 2000, 5)
 
     def test_different_sizes(self) -> None:
         """Tables are merged if there are more than `MAX_TABLES`, whatever their sizes."""
