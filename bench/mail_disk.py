@@ -28,6 +28,7 @@ from typing import Final
 
 from bench.corpus import Corpus
 from bench.day.setups import Servers, run_requested_jobs, start
+from bench.mail_peer import Peer
 from bench.revisions import WORKING_TREE, Revision, checked_out
 from penncloud.platform.disks.plain_files import PlainFiles
 from penncloud.store.lsm.block import Block, is_tombstone
@@ -175,6 +176,19 @@ def run(revision: Revision, corpus: Corpus, directory: Path, options: argparse.N
     print_cells(next(directory.rglob(MANIFEST)).parent.parent, last["mail"])
 
 
+def run_peer(corpus: Corpus, messages: int) -> None:
+    """Print the space that Dovecot needs for the second half of the messages."""
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory).chmod(0o755)
+        peer = Peer(Path(directory))
+        peer.fill(corpus, messages // 2)
+        before = peer.disk_bytes()
+        peer.fill(corpus, messages)
+        size = sum(len(corpus.message(number)) for number in range(messages // 2, messages))
+        disk, index = ((b - a) / size for a, b in zip(before, peer.disk_bytes(), strict=True))
+    print(f"Dovecot with Xapian, each further byte: disk {disk:.2f}, of which index {index:.2f}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("corpus", type=Path)
@@ -196,6 +210,8 @@ def main() -> None:
         for revision in revisions:
             Path(root).mkdir(parents=True, exist_ok=True)
             run(revision, corpus, Path(tempfile.mkdtemp(dir=root)), options)
+    if options.peer:
+        run_peer(corpus, options.peer)
 
 
 if __name__ == "__main__":

@@ -100,6 +100,25 @@ class RealDiskTests(disk_contract.DiskContract):
         self.assertEqual(self.disk.size_bytes("log"), 3_000_000)
         await file.close()
 
+    async def test_small_append_to_preallocated_space_writes_one_page(self) -> None:
+        def written_bytes() -> int:
+            with open("/proc/self/io", encoding="ascii") as counters:
+                return int(counters.read().partition("\nwrite_bytes:")[2].split()[0])
+
+        if not os.path.exists("/proc/self/io"):
+            self.skipTest("the kernel does not count written bytes")
+        file = self.disk.create("log", preallocate_bytes=500_000)
+        await self.disk.create("marker", background=True).close()
+        sizes = []
+        for _ in range(20):
+            before = written_bytes()
+            file.append(b"record")
+            await file.sync()
+            sizes.append(written_bytes() - before)
+        await file.close()
+        # Now and then, the file system writes data of its own.
+        self.assertLessEqual(min(sizes), 2 * os.sysconf("SC_PAGE_SIZE"))
+
     async def test_full_disk_ends_preallocation(self) -> None:
         file = self.disk.create("log", preallocate_bytes=2_000_000)
         self.calls.write_error = errno.EDQUOT
