@@ -142,7 +142,7 @@ class Additions:
         The others were imported before: unlike deliveries, imports are never forgotten, even if the message
         is deleted.
         """
-        were_imported = await gather(self.was_imported(each.token) for each in new_entries)
+        were_imported = await self._row.get_many([_IMPORTED[each.token] for each in new_entries])
         new = {
             each.token: each
             for each, was_imported in zip(new_entries, were_imported, strict=True)
@@ -161,7 +161,10 @@ class Additions:
         return {each.id for each in new.values()}
 
     async def was_imported(self, token: str) -> bool:
-        """Return whether a message whose token is or begins with `token` was ever imported."""
+        """Return whether a message was ever imported. "", or a text that ends with a slash, is a prefix."""
+        if token and not token.endswith("/"):
+            # Unlike a range, a missing cell mostly takes no read from the disk.
+            return bool(await self._row.get(_IMPORTED[token]))
         return await self._row.has_any(_IMPORTED.starting_with(token))
 
     async def _add(
