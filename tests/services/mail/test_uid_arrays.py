@@ -17,6 +17,7 @@ class UidArrayTests(SynchronousTestCase):
     def setUp(self):
         self.environment = MailWorld(users=()).environment
         self.patch(uid_arrays, "_PART_UIDS", 20)
+        self.patch(uid_arrays, "_FEW_UIDS", 2)
 
     @settings(max_examples=100, derandomize=True)
     @given(sets, sets)

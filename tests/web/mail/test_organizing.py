@@ -3,6 +3,7 @@
 import html
 import json
 import re
+from random import Random
 
 from attrs import evolve
 from msgspec.structs import replace
@@ -14,8 +15,11 @@ from penncloud.services.mail.leaving import MailTransfer
 from penncloud.services.mail.mailbox import labels, views
 from penncloud.services.mail.mailbox.cells import DELETED, FLAGGED, SEEN
 from penncloud.services.mail.mailbox.labels import LABELS
+from penncloud.services.mail.mailbox.listings import store_listings
+from penncloud.services.mail.mailbox.row import UPKEEP
 from penncloud.services.mail.settings.mail_settings import SETTINGS, read_settings
 from tests.harness.costs import count_reads
+from tests.harness.memory_table import READS
 from tests.web.mail.test_mail import MailCase
 
 
@@ -244,6 +248,54 @@ class ViewTests(OrganizingCase):
             self.assertEqual((await self.listed("/mail/unread"))[0], 159)
             costs.append(dict(reads))
         self.assertEqual(*costs)
+
+    def use_small_blocks(self):
+        for name, value in (("_BITS", 3), ("_MASK", 7), ("_SHORT_VIEW", 0)):
+            self.patch(views, name, value)
+
+    async def keep_up(self):
+        await store_listings(self.box)
+        await views.keep_up_views(self.box)
+
+    async def view(self, before=None):
+        folders = await self.box.folders()
+        return await views.read_view(self.box, folders, views.UNREAD, before=before, limit=5)
+
+    async def test_page_and_upkeep_read_only_the_dates_that_they_need(self):
+        self.use_small_blocks()
+        for number in range(63):
+            await self.add(number)
+        await self.keep_up()
+        await self.box.editor.mark("inbox", [20], unread=False)
+        cells = []
+        self.frontend.table.after(READS, lambda _, read: cells.extend(getattr(read, "cells", ())))
+        for work in (self.keep_up, self.view):
+            cells.clear()
+            await work()
+            self.assertEqual(sum(each.col.startswith(b"view/") for each in cells), 1)
+
+    async def test_pages_are_right_with_current_and_outdated_periods(self):
+        self.use_small_blocks()
+        chance = Random(1)
+        for number in range(70):  # Periods overlap, and dates repeat.
+            await self.add(number // 4 + chance.randrange(6))
+        for step in range(8):
+            await self.box.editor.mark("inbox", chance.sample(range(70), 9), unread=step > 3)
+            if step % 2 == 0:
+                await self.keep_up()
+            pages = [await self.view()]
+            while pages[-1].older:
+                pages.append(await self.view(pages[-1].older))
+            messages, _ = await self.box.page("inbox", limit=100)
+            self.assertEqual(
+                [x for page in pages for x in page.messages], [x for x in messages if x.unread]
+            )
+
+    async def test_an_incomplete_view_has_the_upkeep_run_at_once(self):
+        self.patch(views, "MAX_DATED_AT_ONCE", 1)
+        await self.fill(0, 2)
+        await self.view()
+        self.assertLessEqual((await self.cloud.jobs.find(UPKEEP, "bob")).due, self.box.row.now())
 
 
 class FolderTests(OrganizingCase):

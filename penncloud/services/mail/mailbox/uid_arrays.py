@@ -18,6 +18,8 @@ from penncloud.platform.scheduling.long_work import paced, paced_sorted
 Uids: TypeAlias = "array[int]"
 
 _PART_UIDS: Final = 2000
+# Inserting so many into a whole array takes less time than dividing it.
+_FEW_UIDS: Final = 16
 # If one part has this many times the UIDs of the other, those of the smaller one are looked up.
 _LOOKUP_RATIO: Final = 8
 _BYTE_ORDER: Final = range(4) if sys.byteorder == "little" else range(3, -1, -1)
@@ -72,6 +74,8 @@ def from_bytes(data: bytes) -> Uids:
 async def _combine(
     environment: Environment, one: Uids, other: Uids, combine: Callable[[Uids, Uids], Uids]
 ) -> Uids:
+    if min(len(one), len(other)) <= _FEW_UIDS:
+        return combine(one[:], other[:])
     found = uid_array()
     async for parts in paced(environment, _parts(one, other)):
         found += combine(*parts)

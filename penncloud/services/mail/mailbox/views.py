@@ -3,28 +3,34 @@
 The listings tell which UIDs belong to a view, but not their dates. The date of a UID never changes, so it is
 read once and stored with the index. No change of the mailbox has to know of these cells, and a page reads
 only its own messages and those that are new in the view.
+
+The dates are stored in blocks, and a small cell has the period of each. So a page of a long view reads only
+the blocks that reach into it, and the upkeep only those that have changed.
 """
 
 from __future__ import annotations
 
 import re
+import zlib
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from itertools import compress
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 import msgspec
-from attrs import define, frozen
+from attrs import define, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import chunks, paced
-from penncloud.services.base.records import HEX, TEXT, Column, msgpack_of
+from penncloud.services.base.records import HEX, TEXT, msgpack_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
     FLAGGED,
     INDEX_ROWS,
+    MAX_UID,
     date_ms,
     position_of,
 )
@@ -33,16 +39,18 @@ from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import MAX_LABELS
 from penncloud.services.mail.mailbox.listings import Listing, read_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage, Overview
+from penncloud.services.mail.mailbox.row import UPKEEP
 from penncloud.services.mail.mailbox.uid_arrays import Uids, difference, uid_array, union
-from penncloud.store.table import StorageFull
+from penncloud.store.table import StorageFull, SubOperation
 
 STARRED: Final = "starred"
 UNREAD: Final = "unread"
 _LABEL: Final = "label-"
 
-# Dates that a request reads, and a run of the upkeep for each view.
+# Dates that a request reads.
 MAX_DATED_AT_ONCE: Final = 1000
-_MAX_DATED_BY_UPKEEP: Final = 50_000
+# A view with at most so many messages reads all its blocks, which saves the request for their periods.
+_SHORT_VIEW: Final = 500
 # So few dates are read again instead of being stored.
 _FEW: Final = 20
 # A cell has the UIDs that differ only in these bits.
@@ -74,6 +82,22 @@ _DATES: Final = INDEX_ROWS.columns(
 )
 
 
+class _Period(msgspec.Struct, frozen=True, array_like=True):
+    """The first and last date of the UIDs with this `_Block.checksum`. None: some dates are not known."""
+
+    checksum: int | None = None
+    oldest_ms: int = 0
+    newest_ms: int = 0
+
+
+_PERIODS: Final = INDEX_ROWS.columns(
+    "view-period/VIEW/FOLDER/UID",
+    msgpack_of(_Period),
+    "the first and last of these dates, and a checksum of the UIDs",
+    key=(TEXT, TEXT, HEX),
+)
+
+
 @frozen
 class ViewPage:
     """`older` is where the next page begins. Unless it `is_complete`, some dates are not known yet."""
@@ -86,20 +110,40 @@ class ViewPage:
 
 @define
 class _Block:
-    """The messages of a view that share a cell. `missing` are the UIDs that `keys` lacks."""
+    """The messages of a view that share a cell. After `take`, `missing` are the UIDs that `keys` lacks."""
 
-    column: Column[_Dates]
+    view: str
     folder: Folder
     first_uid: int
-    missing: Sequence[int]
-    keys: list[int]
+    uids: Uids
+    missing: Sequence[int] = ()
+    keys: list[int] = field(factory=list)
     changes: int = 0
 
+    @property
+    def key(self) -> tuple[str, str, int]:
+        return self.view, self.folder.id, self.first_uid
+
+    @property
+    def checksum(self) -> int:
+        return zlib.crc32(self.uids, self.folder.created)
+
+    @property
+    def period(self) -> _Period:
+        if len(self.keys) < len(self.uids):
+            return _Period()
+        return _Period(self.checksum, self.keys[0] >> _BITS, self.keys[-1] >> _BITS)
+
     def take(self, stored: _Dates | None) -> None:
+        self.missing = self.uids
         if stored is not None and stored.created == self.folder.created:
-            wanted, first = set(self.missing), self.first_uid
-            self.keys = [key for key in stored.keys if first + (key & _MASK) in wanted]
-            self.missing = sorted(wanted.difference([first + (key & _MASK) for key in self.keys]))
+            wanted, first = set(self.uids), self.first_uid
+            dated = [first + (key & _MASK) for key in stored.keys]
+            self.keys = list(compress(stored.keys, map(wanted.__contains__, dated)))
+            if len(self.keys) == len(wanted):
+                self.missing = ()
+            else:
+                self.missing = sorted(wanted.difference(dated))
             self.changes = len(stored.keys) - len(self.keys)
 
     def newest(self, before: Position | None, limit: int) -> list[Position]:
@@ -156,19 +200,55 @@ async def read_view(
     """Return the messages of a view that follow a position."""
     listings = await read_listings(mailbox, folders_of(view, folders))
     blocks = await _find_blocks(mailbox, view, folders, listings)
-    await _add_dates(mailbox, blocks, MAX_DATED_AT_ONCE)
-    newest: list[Position] = []
-    async for block in paced(mailbox.environment, blocks):
-        newest = sorted(newest + block.newest(before, limit + 1), reverse=True)[: limit + 1]
+    total = sum(len(each.uids) for each in blocks)
+    periods = {}
+    if total > _SHORT_VIEW and len(blocks) > 1:
+        stored = mailbox.row.index.scan(_PERIODS.under(view))
+        periods = {(view, *each.key): each.value async for each in stored}
+    newest = await _find_newest(mailbox, blocks, periods, before, limit + 1)
+    is_complete = not any(each.missing for each in blocks)
+    if not is_complete:
+        with suppress(StorageFull):
+            await mailbox.row.jobs.schedule_within(UPKEEP, mailbox.name, 0)
     found = await mailbox.listed(
         [(x.folder, position_of(x.date_ms, x.uid)) for x in newest[:limit]]
     )
-    return ViewPage(
-        list(found.values()),
-        newest[limit - 1] if newest[limit:] else None,
-        total=sum(len(each.keys) + len(each.missing) for each in blocks),
-        is_complete=not any(each.missing for each in blocks),
-    )
+    older = newest[limit - 1] if newest[limit:] else None
+    return ViewPage(list(found.values()), older, total, is_complete)
+
+
+async def _find_newest(
+    mailbox: Mailbox[Read],
+    blocks: Sequence[_Block],
+    periods: Mapping[tuple[str, str, int], _Period],
+    before: Position | None,
+    count: int,
+) -> list[Position]:
+    """Read the blocks without a valid period, and then the newest others until none can add a message."""
+    wanted: list[_Block] = []
+    waiting: list[_Block] = []
+    for block in blocks:
+        period = periods.get(block.key)
+        if period is None or period.checksum != block.checksum:
+            wanted.append(block)
+        elif before is None or period.oldest_ms <= before.date_ms:
+            waiting.append(block)
+    waiting.sort(key=lambda each: periods[each.key].newest_ms)
+    newest: list[Position] = []
+    room = MAX_DATED_AT_ONCE
+    while wanted or waiting:
+        room -= await _add_dates(mailbox, wanted, room)
+        if _are_worth_storing(wanted):
+            await _store(mailbox, wanted)
+        async for block in paced(mailbox.environment, wanted):
+            newest = sorted(newest + block.newest(before, count), reverse=True)[:count]
+        if len(newest) == count:
+            waiting = [x for x in waiting if periods[x.key].newest_ms >= newest[-1].date_ms]
+        wanted, messages = [], 0
+        while waiting and messages < count:
+            wanted.append(waiting.pop())
+            messages += len(wanted[-1].uids)
+    return newest
 
 
 async def adopt_keywords(mailbox: Mailbox[Edit], overview: Overview) -> Mapping[str, Listing]:
@@ -186,14 +266,18 @@ async def keep_up_views(mailbox: Mailbox[Edit]) -> None:
     listings = await adopt_keywords(mailbox, overview)
     used = label_keywords({flag for each in listings.values() for flag in each.by_flag})
     views = [STARRED, UNREAD, *map(label_view, sorted(used)[:MAX_LABELS])]
-    unused = set(await mailbox.row.index.keys(_DATES))
+    unused = {each.key: each.value.checksum async for each in mailbox.row.index.scan(_PERIODS)}
     async for view in paced(mailbox.environment, views):
         blocks = await _find_blocks(mailbox, view, overview.folders, listings)
-        if sum(len(each.missing) for each in blocks) > _FEW:
-            unused -= {(view, each.folder.id, each.first_uid) for each in blocks}
-            await _add_dates(mailbox, blocks, _MAX_DATED_BY_UPKEEP)
+        if sum(len(each.uids) for each in blocks) > _FEW:
+            changed = [each for each in blocks if unused.pop(each.key, None) != each.checksum]
+            for some in chunks(changed, _CELLS_PER_READ):
+                await _add_dates(mailbox, some, MAX_UID)
+                await _store(mailbox, some)
+                for each in some:
+                    each.keys.clear()  # This bounds the memory.
     for key in sorted(unused):
-        await mailbox.row.index.delete(_DATES[key])
+        await mailbox.row.index.mutate([_DATES[key].delete(), _PERIODS[key].delete()])
 
 
 async def _find_blocks(
@@ -210,28 +294,41 @@ async def _find_blocks(
         while end:
             first = uids[end - 1] & ~_MASK
             start = bisect_left(uids, first)
-            blocks.append(
-                _Block(_DATES[view, folder.id, first], folder, first, uids[start:end], [])
-            )
+            blocks.append(_Block(view, folder, first, uids[start:end]))
             end = start
     return blocks
 
 
-async def _add_dates(mailbox: Mailbox[Read], blocks: Sequence[_Block], at_most: int) -> None:
-    """Fill in the stored dates and `at_most` others, and store the result if much has changed."""
-    index = mailbox.row.index
+async def _add_dates(mailbox: Mailbox[Read], blocks: Sequence[_Block], at_most: int) -> int:
+    """Fill in the stored dates and `at_most` others. Return the number of these."""
+    index, room = mailbox.row.index, at_most
     for some in chunks(blocks, _CELLS_PER_READ):
-        stored = await index.get_many([each.column for each in some])
+        stored = await index.get_many([_DATES[each.key] for each in some])
         async for block, dates in paced(mailbox.environment, zip(some, stored, strict=True)):
             block.take(dates)
-            rest = max(0, len(block.missing) - at_most)
+            rest = max(0, len(block.missing) - room)
             block.missing, new = block.missing[:rest], block.missing[rest:]
             async for known, entry in mailbox.messages(block.folder.id, new):
                 block.keys.append(date_ms(entry.date) << _BITS | known.uid & _MASK)
             block.keys.sort()
             block.changes += len(new)
-            at_most -= len(new)
-    if sum(each.changes for each in blocks) > _FEW:
-        with suppress(StorageFull):
-            for some in chunks([each for each in blocks if each.changes], _CELLS_PER_READ):
-                await index.mutate([x.column.put(_Dates(x.folder.created, x.keys)) for x in some])
+            room -= len(new)
+    return at_most - room
+
+
+def _are_worth_storing(blocks: Sequence[_Block]) -> bool:
+    return sum(each.changes for each in blocks) > _FEW
+
+
+async def _store(mailbox: Mailbox[Read], blocks: Sequence[_Block]) -> None:
+    """Store the periods, and the dates if many have changed."""
+    with_dates = _are_worth_storing(blocks)
+    with suppress(StorageFull):
+        for some in chunks(blocks, _CELLS_PER_READ):
+            operations: list[SubOperation] = [_PERIODS[x.key].put(x.period) for x in some]
+            operations += [
+                _DATES[each.key].put(_Dates(each.folder.created, each.keys))
+                for each in some
+                if with_dates and each.changes
+            ]
+            await mailbox.row.index.mutate(operations)
