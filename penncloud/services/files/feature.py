@@ -169,7 +169,7 @@ class FilesFeature(Feature):
 
     async def repair_restored(self, row: bytes) -> None:
         # It was saved at another moment than the files. The migrations start over, and request a new one.
-        if WORD_ROWS.matches(row) or PHOTO_SIZE_ROWS.matches(row):
+        if any(each.matches(row) for each in (WORD_ROWS, NAME_ROWS, PHOTO_SIZE_ROWS)):
             await Row(self._table, row).delete_all()
         for owner in FILE_ROWS.values_of(row) or ():
             await OwnedDocuments(self._trees, owner).repair_restored()

@@ -93,9 +93,11 @@ class Files:
         sizes: dict[str, Size | None] = {}
 
         async def read(owner: str) -> None:
-            sizes.update(await PhotoSizes(self.tree(owner)).get(by_owner[owner]))
+            stored = PhotoSizes(self.tree(owner))
+            sizes.update(await stored.get(by_owner[owner]))
             if any(each.id not in sizes for each in by_owner[owner]):
                 valid_until(0)  # The request can be lost.
+                await stored.report_missing()
                 await self.trees.storage.common.jobs.report_change(INDEXING, owner)
 
         await gather(map(read, by_owner))
@@ -123,6 +125,7 @@ class Files:
         due += await Uploads(tree).delete_old_marks(), await delete_old_marks(tree, tree.now())
         await words.follow_cleanup(await self.trees.blobs.collect(tree.writable_row()))
         due.append(await self.trees.blobs.next_collection(tree.writable_row()))
+        await self.trees.memory.names.keep_up(tree)
         first = min(filter(None, due), default=None)
         # Things that expire one after the other share a run.
         return None if first is None else max(first, tree.now() + CLEANUP.delay_s)

@@ -7,6 +7,8 @@ import zlib
 from random import Random
 from unicodedata import normalize
 
+import msgspec
+import zstandard
 from attrs import evolve
 
 from penncloud.services.base.migrations import DataVersion
@@ -14,14 +16,16 @@ from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.search import name_search
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.service import Files
+from penncloud.services.files.tree.cells import NODES
 from penncloud.services.files.tree.changes import KEPT_RECORDS
 from penncloud.services.files.tree.entries import ROOT, FilesError, Item, NoSuchEntry
 from penncloud.services.files.tree.index import Order
 from tests.harness.clouds import cloud_on
 from tests.harness.costs import count_reads
-from tests.harness.memory_table import SCANS
+from tests.harness.memory_table import SCANS, WRITES
 from tests.services.files.case import ROW, FilesCase
 
 
@@ -81,22 +85,80 @@ class SearchTests(FilesCase):
         )
         self.home = Files(Trees(trees.storage, evolve(trees.memory, names=names))).home("ann")
 
-    def test_copy_of_version_1_is_ignored(self) -> None:
-        """Its names are folded differently."""
+    def test_copies_of_earlier_versions_are_ignored_and_replaced(self) -> None:
         self.save_all_names()
         self.upload(ROOT, "Łódź")
-        self.search("a")
-        row = b"file-names/ann"
-        for column, (_, value) in self.world.table.rows()[row].items():
-            self.run_now(self.world.table.delete(row, column))
-            if column == b"v2/saved":
-                old = value.removeprefix(b"v2/")
-            else:
-                self.assertIn(b"lodz", names := zlib.decompress(value))
-                old = zlib.compress(names.replace(b"lodz", b"????"))
-            self.run_now(self.world.table.put(row, column[3:], old))
-        self.home = cloud_on(self.world.table, self.world.environment).files.home("ann")
+        row, table = b"file-names/ann", self.world.table
+        version = self.run_now(self.home.own.root()).tree_version
+        names = zlib.compress(msgspec.msgpack.encode({ROOT: (version, b"\nF/????", {})}))
+        for prefix in (b"", b"v2/"):
+            copy = b"%b%020d" % (prefix, version)
+            self.run_now(table.put(row, prefix + b"saved", copy))
+            self.run_now(table.put(row, b"%b/%012d" % (copy, 0), names))
         self.assertEqual(self.search("lodz"), ["Łódź"])
+        self.assertEqual({each[:3] for each in table.columns(row)}, {b"v3/"})
+
+    def test_cleanup_saves_the_names_for_the_first_search(self) -> None:
+        self.patch(name_search, "_SAMPLE", NODES)
+        self.patch(name_search, "MAX_VALUE_BYTES", 40)
+        reads, costs = count_reads(self.world.table, ROW), []
+        for numbers in (range(60), range(60, 120)):
+            self.fill(self.turin, numbers)
+            self.run_now(self.world.files.clean_up("ann"))
+            self.upload(self.turin, name := f"new{numbers.stop}")
+            writes = self.world.table.record(WRITES)
+            self.run_now(self.world.files.clean_up("ann"))
+            self.assertNotIn(b"file-names/ann", [each.row for each in writes])
+            self.home = cloud_on(self.world.table, self.world.environment).files.home("ann")
+            reads.clear()
+            self.assertEqual(self.search(name), [f"Photos/Turin/{name}"])
+            costs.append(dict(reads))
+        self.assertEqual(*costs)
+
+    def test_purge_removes_a_name_that_has_left_without_a_record(self) -> None:
+        self.patch(name_search, "_UNSAVED_FILES", 0)
+        self.save_all_names()
+        self.upload(ROOT, "secret")
+        self.upload(self.turin, "secret")
+        self.fill(self.turin, range(60))
+        self.run_now(self.home.move([Item(self.turin, "secret")], ROOT, overwrite=True))
+        self.run_now(self.home.delete([Item(ROOT, "secret")]))
+        names = self.world.files.trees.memory.names
+        for step, is_left in ((names.keep_up, True), (names.purge, False)):
+            self.run_now(step(self.home.own))
+            _, copy = self.world.table.rows()[b"file-names/ann"].values()[0]
+            self.assertEqual(b"secret" in zstandard.decompress(copy), is_left)
+
+    def test_rearranged_folders_give_the_results_of_a_new_server(self) -> None:
+        chance, home, ids, trash_ids = Random(1), self.home, [ROOT, self.photos, self.turin], []
+
+        async def change(name: str) -> None:
+            _, entry = await home.own.find_id(chance.choice(ids[1:]))
+            item, target = Item(entry.folder, entry.name), chance.choice(ids)
+            match chance.choice("ffffummrd"):
+                case "f":
+                    ids.append((await home.create_folder(target, name)).id)
+                case "u":
+                    await self.world.upload(target, name, b"x")
+                case "m":
+                    await home.move([item], target)
+                case "r":
+                    await home.rename(item, name)
+                case "d":
+                    trash_ids.extend((await home.delete([item])).trash_ids)
+
+        async def compare() -> None:
+            threads = self.world.environment.run_in_thread
+            kept = NameSearch(threads)
+            for step in range(100):
+                with contextlib.suppress(FilesError):
+                    await (home.restore(trash_ids.pop()) if trash_ids else change(f"n{step}"))
+                if step % 3:
+                    arguments = home.own, chance.choice((ROOT, chance.choice(ids))), "n", 200
+                    expected = await NameSearch(threads).search(*arguments)
+                    self.assertEqual(await kept.search(*arguments), expected, step)
+
+        self.run_now(compare())
 
     def test_best_results_first(self) -> None:
         """Names that start with the word come first, and then those near the root."""

@@ -7,6 +7,7 @@ import pillow_heif
 from PIL import Image
 from twisted.internet import reactor
 
+from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PhotoSizes
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import scan_all
@@ -80,6 +81,18 @@ class PhotoTests(ClientCase):
         await self.run_jobs()
         cells = [each async for each in scan_all(self.table, b"photo-sizes/ann", b"size/")]
         self.assertEqual((len(cells), list(await self.sizes())), (1, ["b.jpg"]))
+
+    async def test_many_photos_are_scanned_after_a_day_only_if_a_size_is_missing(self):
+        self.patch(photo_sizes, "_PHOTOS_PER_INTERVAL", 1)
+        await self.put("a.jpg", photo())
+        await self.run_jobs()
+        [size] = [each async for each in scan_all(self.table, b"photo-sizes/ann", b"size/")]
+        await self.table.delete(b"photo-sizes/ann", size.col)
+        self.now += 86_400
+        await self.put("b.jpg", photo())
+        for expected in (["b.jpg"], ["a.jpg", "b.jpg"]):
+            await self.run_jobs()
+            self.assertEqual(list(await self.sizes()), expected)
 
     async def test_shared_photos_have_sizes(self):
         await self.put("Trip/a.jpg", photo(), x_nc_webdav_auto_mkcol="1")

@@ -2,7 +2,8 @@
 
 A job measures them in a confined process. They are kept in one row, so a listing reads many with one request.
 The job follows the records of uploads and changes. It also scans all photos and all stored sizes: at first,
-and then at most daily if the tree has changed, because not every change has a record.
+and then at most daily if the tree has changed, because not every change has a record. Many photos are
+scanned less often, unless a listing misses a size.
 """
 
 from __future__ import annotations
@@ -35,9 +36,11 @@ from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.previews.renderer import CannotRender, Renderer
-from penncloud.store.table import SubOperation
+from penncloud.store.table import Conflict, StorageFull, SubOperation
 
 _SCAN_INTERVAL_S: Final = 86_400.0
+# So many photos make the time between two scans one interval longer.
+_PHOTOS_PER_INTERVAL: Final = 1000
 _FILES_PER_STEP: Final = 200
 # What one process gets. Most formats tell their size in the first chunk; other files are read whole.
 _BATCH_BYTES: Final = 32 * CHUNK_BYTES
@@ -60,6 +63,11 @@ class _Progress(msgspec.Struct, frozen=True):
     tree_version: int  # at that time
     photo_scan: str | None = ""
     size_scan: str | None = ""
+    photos: int = 0  # that the scan has seen
+
+    @property
+    def next_scan(self) -> float:
+        return self.begun + _SCAN_INTERVAL_S * (1 + self.photos // _PHOTOS_PER_INTERVAL)
 
     @property
     def positions(self) -> Positions:
@@ -109,6 +117,19 @@ class PhotoSizes:
         stored = await self._row.get(_PROGRESS)
         return stored.positions if stored else None
 
+    async def report_missing(self) -> None:
+        """Shorten the wait for the next scan, unless the job has work that may bring a missing size."""
+        stored = await self._row.read(_PROGRESS)
+        progress = stored.value
+        if (
+            progress
+            and progress.photos >= _PHOTOS_PER_INTERVAL
+            and progress.size_scan is None
+            and not await has_records_after(self._tree, progress.positions)
+        ):
+            with suppress(Conflict, StorageFull):
+                await self._row.mutate(stored.replace(replace(progress, photos=0)))
+
     async def scan_again(self) -> None:
         """Make the next run scan all photos."""
         await self._row.delete(_PROGRESS)
@@ -149,9 +170,7 @@ class PhotoSizes:
     async def _read_progress(self) -> _Progress:
         """Return the stored progress, or that at the beginning of the scans if they are due."""
         tree, stored = self._tree, await self._row.get(_PROGRESS)
-        if stored and (
-            stored.size_scan is not None or tree.now() < stored.begun + _SCAN_INTERVAL_S
-        ):
+        if stored and (stored.size_scan is not None or tree.now() < stored.next_scan):
             return stored
         version = (await tree.root()).tree_version
         if stored and stored.tree_version == version:
@@ -171,7 +190,7 @@ class PhotoSizes:
         elif progress.photo_scan is not None:
             keys, last = await continue_scan(tree.row, MEDIA, progress.photo_scan, _FILES_PER_STEP)
             locations = list(map(latest_location, keys))
-            progress = replace(progress, photo_scan=last)
+            progress = replace(progress, photo_scan=last, photos=progress.photos + len(keys))
         elif progress.size_scan is not None:
             stored, last = await continue_scan(
                 self._row, _SIZES, progress.size_scan, _FILES_PER_STEP

@@ -61,7 +61,14 @@ _USED_IS_COUNTED: Final = FILE_ROWS.column(
 _SIZES_ARE_COUNTED: Final = FILE_ROWS.column(
     "sizes-counted", MARK, "`size` includes what version 0.2 has stored"
 )
-# The next copy of the names deletes the parts.
+# The next copy of the names deletes these cells.
+NAME_ROWS.column("v2/saved", BYTES, "versions 0.4 and 0.5: `v2/NUMBER` of the latest copy")
+NAME_ROWS.columns(
+    "v2/NUMBER/OFFSET",
+    BYTES,
+    "versions 0.4 and 0.5: a part of a copy",
+    key=(digits(20), digits(12)),
+)
 NAME_ROWS.column(
     "saved", INTEGER, "version 0.3: like `v2/saved`, with names that are folded differently"
 )

@@ -6,42 +6,55 @@ whether anything has changed, see `folder_sizes`. Then only the folders that hav
 Of a large folder, these are its subfolders and the files that the logs name. A file can leave it without a
 record, as when a program saves. Such a name stays until a search meets it, which then reads the folder.
 
-If a user has many files, the names are also saved for other servers, and for the time after a restart.
-A copy may be old or damaged. It only saves reading the folders that have not changed since.
+If a user has many files, the cleanup also saves the names, so that no server has to read them for its first
+search. A copy may be old or damaged. It only saves reading the folders that have not changed since.
 """
 
 from __future__ import annotations
 
 import re
-import zlib
-from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import islice
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
-from attrs import define, field, frozen
+import zstandard
+from attrs import define, field
 from twisted.internet.defer import Deferred, DeferredLock
 from twisted.logger import Logger
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import RunInThread
-from penncloud.services.base.concurrency import gather, gather_limited
-from penncloud.services.base.records import BYTES, WHOLE_ROW, Codec, RowKind, digits
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
+from penncloud.services.base.records import BYTES, INTEGER, WHOLE_ROW, Row, RowKind, digits
 from penncloud.services.base.rights import Read
-from penncloud.services.files.tree.cells import MOUNTS
-from penncloud.services.files.tree.entries import ROOT, Entry, Kind
+from penncloud.services.files.contents.texts import is_open
+from penncloud.services.files.search.packed_names import (
+    FolderNames,
+    PackedNames,
+    line_for,
+    lines_of,
+)
+from penncloud.services.files.tree.cells import MOUNTS, NODES
+from penncloud.services.files.tree.entries import ROOT, Entry
 from penncloud.services.files.tree.folder_sizes import sort_key
 from penncloud.services.files.tree.following import changed_names
-from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.folding import fold
-from penncloud.store.wire.limits import MAX_VALUE_BYTES
+from penncloud.store.table import Conflict, StorageFull
+from penncloud.store.wire.limits import MAX_MUTATION_BYTES, MAX_VALUE_BYTES
 
 # Names that are kept in memory, of all users together. Each has about 30 bytes.
 MAX_KEPT_BYTES: Final = 64 * 1024 * 1024
-# The names are saved when so many bytes of them have been read from the store.
-_SAVED_BYTES: Final = 1024 * 1024
+# A search saves the names when it has read so many bytes of them from the store.
+_SAVED_BYTES: Final = 256 * 1024
+# The cleanup saves them again when more folders or files have changed.
+_UNSAVED_FOLDERS: Final = 4
+_UNSAVED_FILES: Final = 20
+# Ids are random, so one in 64 is in this range. A tree with about 500 entries fills the sample.
+_SAMPLE: Final = NODES.before("04")
+_SAMPLE_CELLS: Final = 8
 # If more folders have changed, reading all of them is faster.
 _MAX_CHANGES: Final = 1000
 # A smaller folder is read as a whole.
@@ -53,55 +66,21 @@ NAME_ROWS: Final = RowKind(
     "file-names/{owner}",
     "A copy of the names in a large tree, for the search. It can be created again.",
 )
-_SAVED: Final = NAME_ROWS.column(
-    "v2/saved",
-    Codec[int]("`v2/NUMBER`", b"v2/%020d".__mod__, lambda value: int(value[3:])),
-    "the latest copy",
-)
+_SAVED: Final = NAME_ROWS.column("v3/version", INTEGER, "the version of the root in the copy")
 _PARTS: Final = NAME_ROWS.columns(
-    "v2/NUMBER/OFFSET",
-    BYTES,
-    "a part of the copy, which is compressed",
-    key=(digits(20), digits(12)),
+    "v3/part/OFFSET", BYTES, "a part of the copy, which is compressed", key=digits(12)
 )
-# Memory for a folder besides its names.
-_FOLDER_BYTES: Final = 400
+_PARTS_PER_MUTATION: Final = MAX_MUTATION_BYTES // MAX_VALUE_BYTES - 1
 _MAX_QUERY_CHARS: Final = 1000
-# Names that contain one word, and are searched for the others. This takes about a second.
-_MAX_COMPARED: Final = 200_000
 _log = Logger()
 _WORD: Final = re.compile(r'"([^"]*)"?|(\S+)')
 
 
-class _Names(msgspec.Struct, array_like=True):
-    """Names of the entries of a folder.
-
-    `lines` has a line `KIND/WORDS` for each entry, after a line break. KIND is F for a file or D for a
-    folder, and WORDS is the folded name. If `StoredName.key` is not ASCII, it follows after a tab. Names
-    cannot contain slashes and control characters.
-    """
-
-    version: int = 0  # of the folder and everything below it
-    lines: bytearray = msgspec.field(default_factory=bytearray)
-    subfolders: dict[str, int] = {}  # versions by id
-
-
 @define(eq=False)
 class _UserNames:
-    """Names of all files of a user, by the id of their folder. Folders come after those that contain them."""
-
-    folders: dict[str, _Names] = field(factory=dict)
-    followed: set[str] = field(factory=set)  # the folders whose files were updated from the logs
-    size_bytes: int = 0
+    packed: PackedNames = field(factory=PackedNames)
     unsaved_bytes: int = 0  # names that were read since the last copy
     lock: DeferredLock = field(factory=DeferredLock)
-
-
-@frozen
-class _Match:
-    folder_id: str
-    kind: Kind
-    key: bytes
 
 
 class NameSearch:
@@ -125,16 +104,14 @@ class NameSearch:
         if not words:
             return []
         for is_exact in (False, True):
-            folders = await self._current(tree, is_exact=is_exact)
-            matches = await self._run_in_thread(
-                _find, folders, folder_id, words, limit, with_hidden
-            )
+            names = await self._current(tree, is_exact=is_exact)
+            matches = await self._run_in_thread(names.find, folder_id, words, limit, with_hidden)
             found = await gather(tree.find_key(x.folder_id, x.kind, x.key) for x in matches)
             if all(found):
                 break
         return [entry for entries in found for entry in entries][:limit]
 
-    async def _current(self, tree: Tree[Read], *, is_exact: bool) -> dict[str, _Names]:
+    async def _current(self, tree: Tree[Read], *, is_exact: bool) -> PackedNames:
         """Return the names of a tree. Unless it `is_exact`, the result can have files that are gone."""
         names = self._users.get(tree.user) or _UserNames()
         self._keep(tree.user, names)
@@ -144,89 +121,124 @@ class NameSearch:
                 self._keep(tree.user, names)
         finally:
             names.lock.release()
-        if names.unsaved_bytes > self._saved_bytes:
+        # A purge may have removed the files that are gone from the copy, and they must not return.
+        if names.unsaved_bytes > self._saved_bytes and not names.packed.inexact:
             names.unsaved_bytes = 0
-            # Another server could not tell which of them have files that are gone.
-            exact = {k: _Names() if k in names.followed else x for k, x in names.folders.items()}
             # The user does not wait for it.
-            Deferred.fromCoroutine(self._save(tree, exact, names.folders[ROOT].version)).addErrback(
+            Deferred.fromCoroutine(self._save_if_possible(tree, names.packed)).addErrback(
                 lambda failure: _log.failure("cannot save the names of files", failure)
             )
-        return names.folders
+        return names.packed
 
     async def forget(self, tree: Tree[Read]) -> None:
         """Delete the saved names of a tree, and those in this server's memory."""
         self._users.discard(tree.user)
-        await NAME_ROWS.open(tree.table, tree.user).delete_all()
+        await _row(tree).delete_all()
 
+    async def keep_up(self, tree: Tree[Read]) -> None:
+        """Save the names of a large tree, unless the copy lacks only a few changes."""
+        if (version := await _row(tree).get(_SAVED)) is None:
+            is_due = len(await tree.row.page(_SAMPLE, _SAMPLE_CELLS, max_value=0)) == _SAMPLE_CELLS
+        else:
+            changed = await changed_names(tree, version)
+            is_due = (
+                changed is None
+                or len(changed) > _UNSAVED_FOLDERS
+                or sum(map(len, changed.values())) > _UNSAVED_FILES
+            )
+        if is_due:
+            with suppress(Conflict, StorageFull):
+                await self._renew(tree, is_exact=False)
+
+    @retry_on_conflict
     async def purge(self, tree: Tree[Read]) -> None:
         """Replace the saved names of a tree, if there are any, by the present ones."""
-        row, names = NAME_ROWS.open(tree.table, tree.user), _UserNames()
-        if await row.has_any():
-            await self._update(tree, names, is_exact=True)
-            await row.delete_all()
-            await self._save(tree, names.folders, names.folders[ROOT].version)
+        if await _row(tree).has_any():
+            try:
+                await self._renew(tree, is_exact=True)
+            except StorageFull:
+                await self.forget(tree)
+
+    async def _renew(self, tree: Tree[Read], *, is_exact: bool) -> None:
+        saved, names = await _row(tree).read(_SAVED), _UserNames()
+        await self._update(tree, names, is_exact)
+        await self._save(tree, names.packed, saved.version)
 
     async def _update(self, tree: Tree[Read], names: _UserNames, is_exact: bool) -> bool:
         """Read what has changed since the last search. Return whether anything has."""
-        root = await tree.root()
-        since = names.folders[ROOT].version if names.folders else None
-        outdated = names.followed if is_exact else set()
-        if since == root.tree_version and not outdated:
-            return False
-        known = names.folders or await self._load(tree)
-        logs = _Logs(tree, since) if since and since < root.tree_version and not is_exact else None
-        current: dict[str, _Names] = {}
-        followed = set(names.followed)
-        found = [(ROOT, root.tree_version)]
-        # Without known names, all folders are read at once.
-        changes = 0 if known else _MAX_CHANGES
-        for folder_id, version in found:  # grows meanwhile
-            folder = known.get(folder_id)
-            if folder is None or folder.version != version or folder_id in outdated:
-                followed.discard(folder_id)
-                if changes == _MAX_CHANGES:
-                    known = await _read_names(tree, "")
-                    folder = known.get(folder_id, _Names())
-                elif logs and folder and (updated := await logs.apply(folder_id, folder)):
-                    folder = updated
-                    followed.add(folder_id)
-                else:
-                    folder = (await _read_names(tree, folder_id)).get(folder_id, _Names())
-                    names.unsaved_bytes += len(folder.lines)
-                changes += 1
-                folder.version = version
-            current[folder_id] = folder
-            found += folder.subfolders.items()
-        names.folders, names.followed = current, followed & current.keys()
-        names.size_bytes = sum(len(each.lines) + _FOLDER_BYTES for each in current.values())
-        if changes > _MAX_CHANGES:
-            names.unsaved_bytes = names.size_bytes
-        return True
+        old = names.packed
+        known = old if old.ids else await self._load(tree)
+        version = (await tree.root()).tree_version
+        if known.version != version or (is_exact and known.inexact):
+            pieces = await _read_changed(tree, known, version, is_exact)
+            names.unsaved_bytes += sum(
+                len(x.lines) for x in pieces if isinstance(x, FolderNames) and x.is_exact
+            )
+            known = await self._run_in_thread(known.rearranged, pieces)
+        names.packed = known
+        return known is not old
 
-    async def _load(self, tree: Tree[Read]) -> dict[str, _Names]:
-        """Return the names in the latest copy, or nothing."""
-        row = NAME_ROWS.open(tree.table, tree.user)
-        try:
-            if (number := await row.get(_SAVED)) is None:
-                return {}
-            parts = await row.values(_PARTS.under(number))
-            return await self._run_in_thread(_decompress, parts)
-        except (ValueError, zlib.error, msgspec.DecodeError):
-            return {}  # It has just been replaced.
+    async def _load(self, tree: Tree[Read]) -> PackedNames:
+        """Return the names in the copy, or nothing."""
+        if parts := await _row(tree).values(_PARTS):
+            with suppress(zstandard.ZstdError, msgspec.DecodeError):  # It is just being replaced.
+                return await self._run_in_thread(_decompress, parts)
+        return PackedNames()
 
-    async def _save(self, tree: Tree[Read], folders: dict[str, _Names], number: int) -> None:
-        row = NAME_ROWS.open(tree.table, tree.user)
-        compressed = await self._run_in_thread(_compress, folders)
-        for start in range(0, len(compressed), MAX_VALUE_BYTES):
-            part = compressed[start : start + MAX_VALUE_BYTES]
-            await row.put(_PARTS[number, start], part)
-        await row.put(_SAVED, number)
-        await row.delete_all(WHOLE_ROW.to_start_of(_PARTS.under(number)))
+    async def _save_if_possible(self, tree: Tree[Read], names: PackedNames) -> None:
+        with suppress(Conflict, StorageFull):
+            await self._save(tree, names, (await _row(tree).read(_SAVED)).version)
+
+    async def _save(self, tree: Tree[Read], names: PackedNames, replaced: int) -> None:
+        """Raises Conflict unless `_SAVED` has the version `replaced`. Most copies take one mutation."""
+        row, data = _row(tree), await self._run_in_thread(_compress, names)
+        for starts in chunks(range(0, len(data), MAX_VALUE_BYTES), _PARTS_PER_MUTATION):
+            parts = [_PARTS[x].put(data[x : x + MAX_VALUE_BYTES]) for x in starts]
+            head = _SAVED.if_version(replaced), _SAVED.put(names.versions[0])
+            replaced = (await row.mutate([*head, *parts])).version
+        await row.delete_all(_PARTS.since(len(data)))
+        await row.delete_all(WHOLE_ROW.to_start_of(_PARTS))  # the copies of earlier releases
+        if not await is_open(tree):  # The owner has been deleted meanwhile.
+            await row.delete_all()
 
     def _keep(self, user: str, names: _UserNames) -> None:
         # Names that exceed the cache displace all others, because each search would read them again.
-        self._users.put(user, names, size_bytes=min(names.size_bytes, MAX_KEPT_BYTES - ENTRY_BYTES))
+        size_bytes = min(names.packed.memory_bytes, MAX_KEPT_BYTES - ENTRY_BYTES)
+        self._users.put(user, names, size_bytes=size_bytes)
+
+
+async def _read_changed(
+    tree: Tree[Read], known: PackedNames, root_version: int, is_exact: bool
+) -> list[FolderNames | range]:
+    """Return the present folders for `known.rearranged`. Nothing below an unchanged one has changed."""
+    since = known.version
+    logs = _Logs(tree, since) if since and since < root_version and not is_exact else None
+    outdated = known.paths_to_inexact() if is_exact else set()
+    everything: dict[str, FolderNames] = {}
+    # Without known names, all folders are read at once.
+    changes = 0 if known.ids else _MAX_CHANGES
+    pieces: list[FolderNames | range] = [FolderNames(ROOT, root_version)]
+    async for index, piece in paced(tree.environment, enumerate(pieces)):  # grows meanwhile
+        if isinstance(piece, range):
+            pieces += filter(None, [known.subfolders(piece)])
+            continue
+        if changes == _MAX_CHANGES:
+            everything = await _read_names(tree, "")
+        changes += 1
+        folder = everything.pop(piece.id, None)
+        if folder is None and logs and piece.id in known.numbers:
+            folder = await logs.apply(piece.id, known.file_lines(known.numbers[piece.id]))
+        folder = pieces[index] = folder or (await _read_names(tree, piece.id))[piece.id]
+        folder.version = min(folder.version or piece.version, piece.version)
+        for folder_id, version in folder.subfolders.items():
+            number = known.numbers.get(folder_id)
+            if number is None or known.versions[number] != version or folder_id in outdated:
+                pieces.append(FolderNames(folder_id, version))
+            elif isinstance(last := pieces[-1], range) and last.stop == number:
+                pieces[-1] = range(last.start, number + 1)
+            else:
+                pieces.append(range(number, number + 1))
+    return pieces
 
 
 class _Logs:
@@ -238,19 +250,19 @@ class _Logs:
         self._is_read = False
         self._names: Mapping[str, Collection[str]] | None = None
 
-    async def apply(self, folder_id: str, old: _Names) -> _Names | None:
+    async def apply(self, folder_id: str, files: bytearray) -> FolderNames | None:
         """Return the names of a folder with these changes, or None if it has to be read as a whole."""
-        tree, count = self._tree, old.lines.count(b"\n") - len(old.subfolders)
+        tree, count = self._tree, files.count(b"\n")
         changed = await self._changed(folder_id) if count >= _MANY_NAMES else None
         if changed is None or _NAMES_PER_LOOKUP * len(changed) > count:
             return None
         keys = sorted({sort_key(name).partition(b"/")[0] for name in changed})
         lookups = (tree.find_key(folder_id, "file", key) for key in keys)
-        files = old.lines[old.lines.index(b"\nF/") :]
         for key, entries in zip(keys, await gather_limited(_LOOKUPS_AT_ONCE, lookups), strict=True):
-            files[_lines_of(files, key)] = b"".join(_line(b"F", x.name, key) for x in entries)
-        new = (await _read_names(tree, folder_id, only_folders=True)).get(folder_id, _Names())
+            files[lines_of(files, key)] = b"".join(line_for(b"F", x.name, key) for x in entries)
+        new = (await _read_names(tree, folder_id, only_folders=True))[folder_id]
         new.lines += files
+        new.is_exact = False
         return new
 
     async def _changed(self, folder_id: str) -> Collection[str] | None:
@@ -263,88 +275,30 @@ class _Logs:
         return None if self._names is None else self._names.get(folder_id, ())
 
 
-def _line(kind: bytes, name: str, key: bytes) -> bytes:
-    return b"\n%b/%b" % (kind, key if key.isascii() else b"%b\t%b" % (fold(name).encode(), key))
-
-
-def _lines_of(files: bytearray, key: bytes) -> slice:
-    """Return where the lines with a key are or belong. They have the order of their cells."""
-
-    def column_at(position: int) -> bytes:
-        start, stop = files.rfind(b"\n", 0, position + 1), files.find(b"\n", position + 1)
-        line = files[start + len(b"\nF/") : stop if stop >= 0 else None]
-        return bytes(line.rpartition(b"\t")[2]) + b"/"
-
-    positions, column = range(len(files)), key + b"/"
-    start = bisect_left(positions, column, key=column_at)
-    return slice(start, bisect_right(positions, column, start, key=column_at))
+def _row(tree: Tree[Read]) -> Row:
+    return NAME_ROWS.open(tree.table, tree.user)
 
 
 async def _read_names(
     tree: Tree[Read], folder_id: str, *, only_folders: bool = False
-) -> dict[str, _Names]:
+) -> dict[str, FolderNames]:
     """Return the names in a folder, or in all folders if the id is "", also in deleted ones."""
-    folders: dict[str, _Names] = {}
+    folders = {folder_id or ROOT: FolderNames(folder_id or ROOT)}
     async for parent, name, key, subfolder in tree.names(folder_id, only_folders=only_folders):
-        names = folders.get(parent) or folders.setdefault(parent, _Names())
-        names.lines += _line(b"D" if subfolder else b"F", name, key)
+        names = folders.get(parent) or folders.setdefault(parent, FolderNames(parent))
+        names.lines += line_for(b"D" if subfolder else b"F", name, key)
         if subfolder:
             names.subfolders[subfolder[0]] = subfolder[1]
     if not folder_id:
         for names in list(folders.values()):
             for subfolder_id, version in names.subfolders.items():
-                folders.setdefault(subfolder_id, _Names()).version = version
+                folders.setdefault(subfolder_id, FolderNames(subfolder_id)).version = version
     return folders
 
 
-def _compress(folders: dict[str, _Names]) -> bytes:
-    return zlib.compress(msgspec.msgpack.encode(folders), 1)
+def _compress(names: PackedNames) -> bytes:
+    return zstandard.ZstdCompressor(write_checksum=True).compress(msgspec.msgpack.encode(names))
 
 
-def _decompress(parts: Sequence[bytes]) -> dict[str, _Names]:
-    return msgspec.msgpack.decode(zlib.decompress(b"".join(parts)), type=dict[str, _Names])
-
-
-def _find(
-    folders: Mapping[str, _Names],
-    folder_id: str,
-    words: Sequence[bytes],
-    limit: int,
-    with_hidden: bool,
-) -> list[_Match]:
-    """Return entries below a folder whose names contain all words."""
-    below = [folder_id]
-    for each in below:  # grows meanwhile
-        below += folders[each].subfolders if each in folders else ()
-    present = {each: folders[each].lines for each in below if each in folders}
-
-    def count(needle: bytes) -> int:
-        return sum(lines.count(needle) for lines in present.values())
-
-    found: dict[_Match, None] = {}
-    rarest = min(words, key=count) if len(words) > 1 else words[0]
-    # First the names that start with the first word.
-    for start in (b"/" + words[0], b""):
-        needle = start if start and rarest == words[0] else rarest
-        lines = ((each, line) for each in present for line in _lines_with(present[each], needle))
-        for each, line in islice(lines, _MAX_COMPARED):
-            folded = line.partition(b"\t")[0]
-            if start in folded and all(word in folded for word in words):
-                key = line[2:].rpartition(b"\t")[2]
-                if line.startswith(b"D"):
-                    found[_Match(each, "folder", key)] = None
-                elif with_hidden or not is_finder_name(key.decode(errors="replace")):
-                    found[_Match(each, "file", key)] = None
-                if len(found) == limit:
-                    return list(found)
-    return list(found)
-
-
-def _lines_with(lines: bytearray, needle: bytes) -> Iterator[bytes]:
-    position = lines.find(needle)
-    while position >= 0:
-        start = lines.rfind(b"\n", 0, position) + 1
-        stop = lines.find(b"\n", position)
-        stop = len(lines) if stop < 0 else stop
-        yield bytes(lines[start:stop])
-        position = lines.find(needle, stop)
+def _decompress(parts: Sequence[bytes]) -> PackedNames:
+    return msgspec.msgpack.decode(zstandard.decompress(b"".join(parts)), type=PackedNames)
