@@ -43,7 +43,8 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import TaskPool, gather_limited
+from penncloud.platform.scheduling import long_work
+from penncloud.services.base.concurrency import TaskPool, gather, gather_limited
 from penncloud.services.base.records import BYTES, Layout, Record, Row, RowKind, json_of
 from penncloud.store.table import (
     BLOB_COLUMN,
@@ -65,6 +66,7 @@ _CONCURRENT_WRITES: Final = 8
 # Chunks that a reader holds in memory besides the one that it has yielded.
 _MAX_READ_AHEAD: Final = 3
 _CONCURRENT_DELETIONS: Final = 8
+_BLOBS_PER_BATCH: Final = 32
 # A pending blob is renewed after so many chunks and so many seconds, and expires without renewal.
 _CHUNKS_PER_RENEWAL: Final = 64
 RENEW_S: Final = 600.0
@@ -428,12 +430,20 @@ class Blobs:
                     await owner.mutate(_expire(pending.key, pending.version, pending.value))
         deleted = 0
         errors: list[Exception] = []
-        async for garbage in owner.scan(_GARBAGE):
-            try:
-                if self._now() - garbage.value.since >= grace_s:
-                    deleted += await self._delete_garbage(owner, garbage)
-            except (PennCloudError, msgspec.MsgspecError) as error:
-                errors.append(error)
+        async for page in owner.pages(_GARBAGE):
+            for batch in long_work.chunks(page, _BLOBS_PER_BATCH):
+                # After an error, they are deleted one by one, so that one blob does not keep the others.
+                with contextlib.suppress(PennCloudError, msgspec.MsgspecError):
+                    if len(batch) > 1:
+                        done = await self._delete_small(owner, batch, self._now() - grace_s)
+                        deleted += len(done)
+                        batch[:] = [each for each in batch if each.key not in done]
+                for garbage in batch:
+                    try:
+                        if self._now() - garbage.value.since >= grace_s:
+                            deleted += await self._delete_garbage(owner, garbage)
+                    except (PennCloudError, msgspec.MsgspecError) as error:
+                        errors.append(error)
         if errors:
             raise errors[0]
         return deleted
@@ -466,6 +476,23 @@ class Blobs:
         pending = await owner.read(_PENDING[blob_id])
         if pending.value is not None:
             await owner.mutate(_expire(blob_id, pending.version, pending.value))
+
+    async def _delete_small(
+        self, owner: Row, records: Sequence[Record[str, _Garbage]], unused_since: float
+    ) -> set[str]:
+        """Do the steps of `_delete_garbage` together for the blobs of up to one chunk. Return their ids."""
+        small = [
+            x
+            for x in records
+            if x.value.since <= unused_since and x.value.chunks <= 1 and not x.value.parts_bytes
+        ]
+        await gather(_delete_chunks(self._table, x.key, 0, 1) for x in small if x.value.chunks)
+        if inline := [INLINE_CONTENTS[x.key].delete() for x in small if not x.value.chunks]:
+            await owner.mutate(inline)
+        await gather(BLOB_PREVIEWS.open(self._table, x.key).delete_all() for x in small)
+        if small:
+            await owner.mutate([step for x in small for step in x.replace(None)])
+        return {x.key for x in small}
 
     async def _delete_garbage(self, owner: Row, record: Record[str, _Garbage]) -> bool:
         blob_id, garbage, version = record.key, record.value, record.version

@@ -6,13 +6,17 @@ because somebody else may get NAME. An export and a deletion read every channel 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
+from itertools import chain
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import Record, Row
 from penncloud.services.base.rights import SYSTEM, Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.channels import Channels
@@ -22,18 +26,21 @@ from penncloud.services.chat.model import (
     ANY_CHANGES,
     CHANGES,
     INFO,
+    MESSAGES,
+    REPLIES,
     SENT,
     Channel,
     Message,
     by_people,
     channel_row,
-    message_column,
 )
 from penncloud.services.chat.posting.attachments import Attachments, exported_path
 from penncloud.services.chat.posting.typists import forget_typists
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.profiles import former_member
-from penncloud.store.table import Table
+from penncloud.store.table import Conflict, Table
+
+_RENAMED_AT_ONCE: Final = 25
 
 
 async def as_json(messages: AsyncIterator[tuple[Channel, Message]]) -> AsyncIterator[bytes]:
@@ -82,10 +89,12 @@ class Authorship:
         async for access in self._channels_of(user):
             channel, has_changed = access.channel, False
             row = channel_row(self._table, channel.id)
-            async for message in access.history.everything():
-                if _without(message, user) != message:
-                    await row.update(message_column(message.id), lambda x: x and _without(x, user))
-                    has_changed = True
+            for pages in (row.pages(MESSAGES), row.pages(REPLIES)):
+                async for page in pages:
+                    named = [each for each in page if _names(each.value, user)]
+                    for batch in chunks(named, _RENAMED_AT_ONCE):
+                        await _rename(row, batch, user)
+                        has_changed = True
             if has_changed:
                 await row.mutate([CHANGES.append(ANY_CHANGES)])
             await row.delete_all(SENT.under(user))
@@ -114,6 +123,20 @@ class Authorship:
             await delete_row(row, last=INFO)
         else:
             await row.put_if_version(INFO, info.version, replace(info.value, people=people))
+
+
+async def _rename(row: Row, messages: Sequence[Record[Any, Message]], user: str) -> None:
+    try:
+        await row.mutate([step for x in messages for step in x.replace(_without(x.value, user))])
+    except Conflict:
+        for each in messages:
+            await row.update(each.column, lambda x: x and _without(x, user))
+
+
+def _names(message: Message, user: str) -> bool:
+    """Return whether `_without` changes a message, in a fraction of its time."""
+    named = message.author, message.pinned_by, *message.mentions, *message.quoted, *message.repliers
+    return user in named or user in chain.from_iterable(message.reactions.values())
 
 
 def _without(message: Message, user: str) -> Message:

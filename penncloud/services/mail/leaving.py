@@ -54,7 +54,7 @@ from penncloud.services.mail.mailbox.references import RELEASED, mailbox_referen
 from penncloud.services.mail.mailbox.threads import Threads, find_threaded
 from penncloud.store.table import Conflict, SubOperation
 
-_CONCURRENT_RELEASES: Final = 16
+_CONCURRENT_RELEASES: Final = 32
 
 
 class _Progress(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ from collections import Counter
 from attrs import evolve
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import CancelledError, Deferred
-from twisted.internet.task import Clock
+from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.jobs.migrator import SWEEP
@@ -100,6 +100,21 @@ class JobsCase(SynchronousTestCase):
 
     def job(self, key):
         return self.do(self.jobs.find(KIND, key))
+
+
+class BacklogTests(JobsCase):
+    def test_late_jobs_are_not_held_to_twenty_a_second(self):
+        async def handle(server, key):
+            await deferLater(self.clock, 0.005)
+            self.runs.append(key)
+
+        self.handle = handle
+        for number in range(100):
+            self.do(self.jobs.schedule(KIND, str(number)))
+        self.advance(100)
+        self.serve()
+        self.advance(1)
+        self.assertEqual(len(self.runs), 100)
 
 
 class WrongClockTests(JobsCase):

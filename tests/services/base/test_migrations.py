@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.config import Cluster, Http
-from penncloud.services.base.jobs.migrator import SWEEP_S
+from penncloud.services.base.jobs.migrator import SWEEP, SWEEP_S, Migrator
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.jobs.runner import LEASE_S
 from penncloud.services.base.migrations import (
@@ -14,7 +16,7 @@ from penncloud.services.base.migrations import (
     Migration,
 )
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.rows import USER_INDEX_ROW
+from penncloud.services.identity.rows import USER_INDEX_ROW, next_owners
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
 from penncloud.taps._data_guard import DataGuard
@@ -228,6 +230,20 @@ class SweepTests(CloudCase):
         self.advance(4 * SWEEP_S)
         self.assertEqual(self.keys(), ["tidy ann", "tidy band", "tidy cyd", "tidy ann"])
 
+    def test_a_round_takes_most_of_a_day_with_many_owners(self):
+        visited, now = set(), 0.0
+
+        class Visits:
+            async def schedule_owner(self, owner):
+                visited.add(owner)
+
+        self.add_users(*(f"user{number}" for number in range(3000)))
+        owners = partial(next_owners, self.table)
+        sweep = Migrator(self.table, lambda: now, Visits(), None, owners, None).jobs()[SWEEP]
+        while len(visited) < 3000:
+            now = self.do(sweep(""))
+        self.assertIn(now // 3600, range(18, 24))
+
     def calls_in_two_hours(self, users):
         self.setUp()
         self.directory.set(node("lb-1", 0))
@@ -241,9 +257,9 @@ class SweepTests(CloudCase):
         self.advance(7200)
         return clouds[0].table.calls + clouds[1].table.calls
 
-    def test_1000_idle_users_cause_no_more_reads_than_10(self):
+    def test_100_idle_users_cause_no_more_reads_than_10(self):
         few, many = (
-            calls["get"] + calls["scan"] for calls in map(self.calls_in_two_hours, (10, 1000))
+            calls["get"] + calls["scan"] for calls in map(self.calls_in_two_hours, (10, 100))
         )
         self.assertLessEqual(many, few)
         self.assertLess(few / 120, 20, "reads per minute")

@@ -5,18 +5,20 @@ is complete when none of these is left. So it continues after a crash where it w
 damaged delays the version, but no other owner. Owners that are created meanwhile have the new format.
 
 The sweep finds work for which there is no job: that of servers of release 0.3, and of changes whose job could
-not be stored. It visits one owner at a time, so its cost does not depend on their number.
+not be stored. It visits one owner in ten minutes, or more if a round would otherwise take about a day.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Final
 
-from attrs import define
+from attrs import define, field
 from twisted.logger import Logger
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.jobs.queue import Handler, JobKind, Jobs
 from penncloud.services.base.migrations import DataVersion, Migrations
 from penncloud.services.base.records import TEXT, RowKind
@@ -39,6 +41,12 @@ SWEEP: Final = JobKind(
 )
 SWEEP_ROW: Final = RowKind("sweep", "The position of the sweep.")
 _LAST: Final = SWEEP_ROW.column("last", TEXT, "the owner that it visited last")
+
+# Together less than a day, so that a round also ends in time after many owners were added.
+_ROUND_S: Final = 20 * 3600.0
+_RECOUNT_S: Final = 3 * 3600.0
+_CONCURRENT_OWNERS: Final = 8
+_MIN_SWEEP_S: Final = 60.0
 
 _SERVERS_CHECK_S: Final = 15.0
 _MIN_PROGRESS_CHECK_S: Final = 1.0
@@ -66,6 +74,8 @@ class Migrator:
     _migrations: Migrations
     _next_owners: NextOwners
     _directory: ServerDirectory | None
+    _owners: int = field(default=0, init=False)
+    _counted_at: float = field(default=-math.inf, init=False)
     _log = Logger()
 
     def jobs(self) -> Mapping[JobKind, Handler]:
@@ -104,9 +114,14 @@ class Migrator:
         await self._jobs.schedule_owner(owner)
 
     async def _sweep(self, _: str) -> float:
-        row = SWEEP_ROW.open(self._table)
+        row, now = SWEEP_ROW.open(self._table), self._now()
+        if abs(now - self._counted_at) >= _RECOUNT_S:
+            self._owners = sum([1 async for _ in all_owners(self._next_owners)])
+            self._counted_at = now
+        each_s = min(SWEEP_S, _ROUND_S / max(1, self._owners))
+        count = min(math.ceil(_MIN_SWEEP_S / each_s), _OWNERS_PER_READ)
         last = await row.get(_LAST, "")
-        for owner in await self._next_owners(last, 1) or await self._next_owners("", 1):
-            await self._jobs.schedule_owner(owner)
-            await row.put(_LAST, owner)
-        return self._now() + SWEEP_S
+        if owners := await self._next_owners(last, count) or await self._next_owners("", count):
+            await gather_limited(_CONCURRENT_OWNERS, map(self._jobs.schedule_owner, owners))
+            await row.put(_LAST, owners[-1])
+        return now + count * each_s

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import math
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
@@ -34,6 +35,9 @@ LONGEST_PAUSE_S: Final = 3600.0
 MAX_ERROR_CHARACTERS: Final = 500
 # Time between two reads of a row that changes all the time. It also spreads a backlog over time.
 _READ_PAUSE_S: Final = 0.1
+# That allows 20 runs a second. The pause is shorter while jobs wait too long, and runs keep ending.
+_LATE_S: Final = 60.0
+_LATE_READ_PAUSE_S: Final = 0.01
 # A row that does not change is read this often, because the wall clock may have been set.
 _LONGEST_WAIT_S: Final = 900.0
 # Another server may have had a wrong clock, and have stopped before its correction.
@@ -65,6 +69,7 @@ class JobRunner:
         self._tasks: list[Deferred[None]] = []
         self._running: Counter[JobKind] = Counter()
         self._changed: dict[JobKind, Deferred[None]] = {}
+        self._late_start_at: dict[JobKind, float] = {}
         self._is_stopped = False
         # Ended runs by the name of their kind, and "success" or "failure".
         self.outcomes: Counter[tuple[str, str]] = Counter()
@@ -137,7 +142,9 @@ class JobRunner:
                 wait_s = _LONGEST_WAIT_S
             if self._is_stopped:
                 return  # Clients of networks report a cancellation as another error.
-            next_read_at = self._clock.seconds() + _READ_PAUSE_S
+            now = self._clock.seconds()
+            is_late = now - self._late_start_at.get(kind, -math.inf) < _READ_PAUSE_S
+            next_read_at = now + (_LATE_READ_PAUSE_S if is_late else _READ_PAUSE_S)
             changed.addTimeout(wait_s, self._clock, onTimeoutCancel=lambda *_: None)
             await changed
             await deferLater(self._clock, max(0.0, next_read_at - self._clock.seconds()))
@@ -159,6 +166,8 @@ class JobRunner:
             elif (due_in_s := entry.due - self._environment.now()) > 0:
                 return min(wait_s, due_in_s)
             elif (run := await self._claim(kind, entry.key, only_if_due=True)) is not None:
+                if -due_in_s > _LATE_S:
+                    self._late_start_at[kind] = self._clock.seconds()
                 self._spawn(self._run_in_background(kind, entry.key, *run))
             else:
                 await self._jobs.delete_if_stray(kind, entry)

@@ -112,6 +112,7 @@ class Change(msgspec.Struct, frozen=True):
     deleted: list[int] = []
     operation: str = ""
     sizes: list[int] = []
+    is_move: bool = False  # Servers of 0.5 do not tell.
 
 
 class MessageFlags(msgspec.Struct, frozen=True, gc=False):

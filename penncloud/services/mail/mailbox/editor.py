@@ -273,7 +273,7 @@ class Editor:
             operations += add_to_used(sum(entry.size for entry in moved.values()))
         else:
             operations += change_counters(folder_id, removed=_flags(messages))
-            operations.append(self._log_removal(folder_id, moved, operation))
+            operations.append(self._log_removal(folder_id, moved, operation, is_move=True))
         sums = (await self._row.change(operations)).sums
         if teaches:
             await self._row.jobs.report_change(TRAINING_JOB, self._row.owner)
@@ -326,10 +326,17 @@ class Editor:
         return deleted, operations
 
     def _log_removal(
-        self, folder_id: str, entries: Mapping[int, Entry], operation: str = ""
+        self,
+        folder_id: str,
+        entries: Mapping[int, Entry],
+        operation: str = "",
+        *,
+        is_move: bool = False,
     ) -> AppendCell:
         sizes = list(map(message_size, entries.values()))
-        return _log(Change(folder_id, self._row.now(), [], list(entries), operation, sizes))
+        return _log(
+            Change(folder_id, self._row.now(), [], list(entries), operation, sizes, is_move)
+        )
 
 
 def _log(change: Change) -> AppendCell:

@@ -201,14 +201,18 @@ class Bodies:
     async def release(self, message_id: str, reference: str) -> None:
         """Delete a reference, and the body if it was the last one. Doing it again is no error."""
         row, holder = self._row(message_id), _HOLDERS[reference]
-        guard = await row.read(_GUARD)
-        if any(each.column != holder for each in await row.page(_HOLDERS, 2)):
+        loaded = await row.load([_GUARD, BODY], [_HOLDERS.first(2)])
+        guard, body = loaded[_GUARD], loaded[BODY].value
+        if any(each.column != holder for each in loaded.page(_HOLDERS)):
             await row.mutate([*guard.replace(True), holder.delete()])
             return
+        deletions = [RAW.delete(), BODY.delete(), holder.delete(), _GUARD.delete()]
+        if body is None or body.blob is None:
+            await row.mutate([guard.if_unchanged(), *deletions])
+            return
         await row.mutate(guard.replace(True))
-        if (body := await row.get(BODY)) and body.blob is not None:
-            await self._blobs.delete_now(body.blob)
-        await row.mutate([RAW.delete(), BODY.delete(), holder.delete(), _GUARD.delete()])
+        await self._blobs.delete_now(body.blob)
+        await row.mutate(deletions)
 
     async def release_done(self, message_id: str, queue_reference: str) -> None:
         """Release the reference of a finished queue item. Never fails: the garbage collector repeats it."""

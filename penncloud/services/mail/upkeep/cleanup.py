@@ -118,8 +118,10 @@ async def request_purge(common: Common, mailbox: Mailbox[Read]) -> None:
     """Request a purge if messages may have been deleted since the last one."""
     row = mailbox.row
     changes = await row.page(CHANGES.entries.after(await row.index.get(_PURGED)), _MAX_READ)
-    if changes.more or any(each.deleted for each in changes.values()):
+    if changes.more or any(each.deleted and not each.is_move for each in changes.values()):
         await common.purging.request("mail", mailbox.name)
+    elif len(changes) >= _MAX_READ // 4:
+        await row.index.put(_PURGED, changes[-1].key)
 
 
 async def purge_mailbox(common: Common, mailbox: Mailbox[Edit]) -> None:
