@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from inspect import isawaitable
 from typing import Final, Literal
+from weakref import WeakKeyDictionary
 
 import msgspec
 from twisted.internet.defer import Deferred, DeferredList
@@ -24,7 +25,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.tls.removed_machines import Removals
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.coordinators import CoordinatorConnections
-from penncloud.rpc.errors import Disconnected, RpcBusy, RpcError
+from penncloud.rpc.errors import CallFailed, Disconnected, RpcBusy, RpcError
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 
 RoleName = Literal["lb", "http", "smtp", "imap", "storage", "coordinator", "agent"]
@@ -236,8 +237,30 @@ class Assign(msgspec.Struct, tag="assign", frozen=True):
     term: int = 0  # of the coordinators' leader
 
 
+class AssignChanges(msgspec.Struct, tag="assign-changes", frozen=True):
+    """Call, in place of an Assign: how it differs from the previous one on this connection."""
+
+    since: int  # `map_version` of the previous one
+    assign: Assign  # with only the new and the changed tablets
+    removed: list[int]
+
+    @classmethod
+    def between(cls, previous: Assign, new: Assign) -> AssignChanges:
+        known = {tablet.id: tablet for tablet in previous.tablets}
+        changed = [tablet for tablet in new.tablets if known.pop(tablet.id, None) != tablet]
+        return cls(previous.map_version, msgspec.structs.replace(new, tablets=changed), list(known))
+
+    def applied_to(self, previous: Assign) -> Assign:
+        tablets = {tablet.id: tablet for tablet in (*previous.tablets, *self.assign.tablets)}
+        for number in self.removed:
+            tablets.pop(number, None)
+        return msgspec.structs.replace(self.assign, tablets=list(tablets.values()))
+
+
 class Assigned(msgspec.Struct, tag="assigned", frozen=True):
     """Answer to Assign: the assignment is durable, and new tablets have been created."""
+
+    accepts_changes: bool = False  # Release 0.5 does not know AssignChanges.
 
 
 class FetchAssignment(msgspec.Struct, tag="fetch-assignment", frozen=True):
@@ -346,6 +369,8 @@ class Registration:
         calls.on_notification(Coordinators, self._group_changed)
         if on_assign is not None:
             calls.on_call(Assign, self._assign)
+            calls.on_call(AssignChanges, self._assign_changes)
+        self._assigned: WeakKeyDictionary[RpcProtocol, Assign] = WeakKeyDictionary()
         self.coordinators = CoordinatorConnections(
             environment, cluster, calls, Hooks(opened=self._connected)
         )
@@ -415,11 +440,18 @@ class Registration:
             self.log.debug("cannot answer {peer}: {error}", peer=connection.peer, error=str(error))
 
     async def _assign(self, connection: RpcProtocol, assign: Assign) -> Assigned:
+        self._assigned[connection] = assign
         if self._on_assign is not None:
             done = self._on_assign(assign)
             if isawaitable(done):
                 await done
-        return Assigned()
+        return Assigned(accepts_changes=True)
+
+    async def _assign_changes(self, connection: RpcProtocol, changes: AssignChanges) -> Assigned:
+        previous = self._assigned.get(connection)
+        if previous is None or previous.map_version != changes.since:
+            raise CallFailed("GAP", "the previous assignment is unknown")
+        return await self._assign(connection, changes.applied_to(previous))
 
     # -- the coordinator group -------------------------------------------------------------------
 

@@ -18,6 +18,7 @@ from penncloud.rpc.errors import CallFailed, Disconnected
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import (
     Assign,
+    AssignChanges,
     Assigned,
     Coordinators,
     FetchAssignment,
@@ -135,8 +136,24 @@ class RegistrationTests(TestCase):
             await connection.call(Assign(4, [TABLET]), Assigned, 5.0)
         self.assertNoResult(result)
         durable.callback(None)
-        self.assertEqual(await result, Assigned())
+        self.assertEqual(await result, Assigned(accepts_changes=True))
         self.assertEqual(given, [Assign(3, [TABLET]), Assign(4, [TABLET])])
+
+    async def test_changes_of_an_assignment(self) -> None:
+        """The server gets whole assignments. Changes of one that it has not got are refused."""
+        given: list[Assign] = []
+        [coordinator] = await self._start(on_assign=given.append)
+        connection, _ = await coordinator.registered.get()
+        kept, removed, added = (msgspec.structs.replace(TABLET, id=n) for n in (11, 12, 13))
+        changed = msgspec.structs.replace(TABLET, epoch=99)
+        first, second = Assign(3, [kept, TABLET, removed]), Assign(5, [kept, changed, added])
+        changes = AssignChanges.between(first, second)
+        self.assertEqual(changes.assign.tablets, [changed, added])
+        await connection.call(first, Assigned, 5.0)
+        await connection.call(changes, Assigned, 5.0)
+        with self.assertRaisesRegex(CallFailed, "unknown"):
+            await connection.call(changes, Assigned, 5.0)
+        self.assertEqual(given, [first, second])
 
     async def test_changed_coordinator_group(self) -> None:
         """The server connects to new members of the group and disconnects from removed ones.

@@ -1,7 +1,8 @@
 """Sends storage servers their tablet assignments. Only the leader does this.
 
 A server receives a new assignment immediately when anything in it has changed: its tablets, or the address
-or failure of another replica. A tablet whose primary has failed is unavailable until then.
+or failure of another replica. A tablet whose primary has failed is unavailable until then. Only the
+changed tablets are sent, except on a new connection and after an error.
 
 A server is told to delete its copy of a tablet only when the tablet has enough other copies, and after a
 majority has confirmed that this coordinator still leads. Otherwise the server could have become a member
@@ -21,7 +22,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.errors import Disconnected
-from penncloud.rpc.registration import Assign, Assigned, TabletAssignment
+from penncloud.rpc.registration import Assign, AssignChanges, Assigned, TabletAssignment
 from penncloud.store.coordinator.commands import ConfirmTablets, TabletRecord
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.servers import Servers, Session
@@ -50,7 +51,9 @@ class Assignments:
     def assignment(self, node_id: str) -> Assign:
         """Return the present assignment of a storage server."""
         state = self._raft.state
-        tablets = [t for t in state.tablets.values() if node_id in (*t.members, *t.learners)]
+        tablets = [
+            t for t in state.tablets.values() if node_id in t.members or node_id in t.learners
+        ]
         replicas = {one for t in tablets for one in (*t.members, *t.learners)}
         nodes = {one: state.nodes[one] for one in sorted(replicas) if one in state.nodes}
         return Assign(
@@ -73,18 +76,21 @@ class Assignments:
 
     def send_all(self) -> None:
         """Send each storage server its assignment if it has not confirmed the present one."""
+        for session in list(self._servers.sessions.values()):
+            if session.role == "storage":
+                self._send_if_due(session)
+
+    def _send_if_due(self, session: Session) -> None:
         if not self._raft.is_leader or not self._raft.state.map_version:
             return
-        now = self._clock.seconds()
-        for session in list(self._servers.sessions.values()):
-            if session.role != "storage" or session.is_assigning or session.assign_after > now:
-                continue
-            assignment = self.assignment(session.id)
-            dropped = self._unneeded_copies(session, assignment)
-            if dropped or session.assigned != assignment:
-                session.is_assigning = True
-                work = Deferred.fromCoroutine(self._send(session, assignment, dropped))
-                work.addBoth(self._on_result, session)
+        if session.is_assigning or session.assign_after > self._clock.seconds():
+            return
+        assignment = self.assignment(session.id)
+        dropped = self._unneeded_copies(session, assignment)
+        if dropped or session.assigned != assignment:
+            session.is_assigning = True
+            work = Deferred.fromCoroutine(self._send(session, assignment, dropped))
+            work.addBoth(self._on_result, session)
 
     async def _send(self, session: Session, assignment: Assign, dropped: list[int]) -> None:
         if dropped:
@@ -92,8 +98,12 @@ class Assignments:
             if self.assignment(session.id) != assignment:
                 return  # the new one is sent next
             self.log.info("{id} may delete tablets {tablets}", id=session.id, tablets=dropped)
-        message = replace(assignment, dropped=dropped)
-        await session.connection.call(message, Assigned, ASSIGN_TIMEOUT_S)
+        whole = replace(assignment, dropped=dropped)
+        previous, session.changes_from = session.changes_from, None
+        message = whole if previous is None else AssignChanges.between(previous, whole)
+        answer = await session.connection.call(message, Assigned, ASSIGN_TIMEOUT_S)
+        if answer.accepts_changes:
+            session.changes_from = assignment
         if dropped:
             session.drop_after = self._clock.seconds() + DROP_INTERVAL_S
         created = [t.id for t in assignment.tablets if not t.confirmed and session.id in t.members]
@@ -105,7 +115,8 @@ class Assignments:
     def _on_result(self, result: object, session: Session) -> None:
         session.is_assigning = False
         if not isinstance(result, Failure):
-            self.send_all()  # the state may have changed meanwhile
+            if self._servers.sessions.get(session.id) is session:
+                self._send_if_due(session)  # the state may have changed meanwhile
             return
         session.assign_after = self._clock.seconds() + RETRY_S
         if result.check(Disconnected):

@@ -141,7 +141,11 @@ def next_configuration(
         return None
     if not all(observed.is_certain(member) for member in tablet.members):
         return None
-    primary = choose_primary(tablet.members, observed.last_entries(tablet.id))
+    last_entries = observed.last_entries(tablet.id)
+    usable = [member for member in tablet.members if member in last_entries]
+    # Most logs are equally long. Without taking turns, one server would get all tablets of the failed one.
+    first = (tablet.id - 1) % max(1, len(usable))
+    primary = choose_primary(usable[first:] + usable[:first], last_entries)
     if primary is None:
         return None
     return Configuration(primary, observed.reports[primary].incarnation, tablet.members)

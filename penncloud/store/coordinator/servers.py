@@ -66,6 +66,7 @@ class Session:
     known_coordinators: Coordinators | None = None  # as last sent to the server
     # Used by `assignments`: the last confirmed assignment, and when the next ones may be sent.
     assigned: Assign | None = None
+    changes_from: Assign | None = None  # None: the next assignment is sent whole
     is_assigning: bool = False
     assign_after: float = 0.0
     drop_after: float = 0.0

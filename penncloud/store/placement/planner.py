@@ -47,6 +47,8 @@ REPORT_DELAY_S: Final = 2.0
 MAX_STEPS: Final = 64
 # Servers over which primaries can move in one plan (see `_balance_primaries`).
 MAX_CHAIN: Final = 4
+# A tablet pauses while its primary moves, so a plan balances only one of this many.
+TABLETS_PER_MOVE: Final = 32
 
 
 @frozen
@@ -423,23 +425,36 @@ class _Planner:
         If these servers have no tablet in common, each server on the way between them passes on a primary.
         """
         servers = self._stable_servers()
-        # Server with a primary -> other member of the same tablet -> the tablet.
-        moves: dict[str, dict[str, int]] = {one: {} for one in servers}
+        # Server with a primary -> other member of the same tablets -> these tablets.
+        moves: dict[str, dict[str, list[Replicas]]] = {one: {} for one in servers}
         for tablet in self.tablets:
             is_due = tablet.unchanged_for_s >= self.limits.primary_interval_s
             if tablet.is_healthy and is_due and tablet.primary in moves:
                 for member in tablet.members:
                     if member != tablet.primary and member in moves:
-                        moves[tablet.primary].setdefault(member, tablet.id)
-        chains = [
-            chain
-            for source in sorted(servers, key=lambda one: (-self.primaries[one], one))
-            if (chain := self._shortest_chain(source, moves))
-        ]
-        shortest = min(chains, key=len, default=[])
-        return [MovePrimary(moves[source][target], target) for source, target in pairwise(shortest)]
+                        moves[tablet.primary].setdefault(member, []).append(tablet)
+        steps: list[Step] = []
+        while len(steps) <= min(len(self.tablets) // TABLETS_PER_MOVE, MAX_STEPS - MAX_CHAIN):
+            chains = [
+                chain
+                for source in sorted(servers, key=lambda one: (-self.primaries[one], one))
+                if (chain := self._shortest_chain(source, moves))
+            ]
+            if not chains:
+                break
+            for source, target in pairwise(min(chains, key=len)):
+                moved = moves[source][target][0]
+                steps.append(MovePrimary(moved.id, target))
+                self.primaries[source] -= 1
+                self.primaries[target] += 1
+                moves[source] = {
+                    member: others
+                    for member, tablets in moves[source].items()
+                    if (others := [tablet for tablet in tablets if tablet is not moved])
+                }
+        return steps
 
-    def _shortest_chain(self, source: str, moves: Mapping[str, Mapping[str, int]]) -> list[str]:
+    def _shortest_chain(self, source: str, moves: Mapping[str, Iterable[str]]) -> list[str]:
         """Return the servers from `source` to one with at least two primaries less, or an empty list."""
         queue = deque([[source]])
         reached = {source}

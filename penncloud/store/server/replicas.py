@@ -167,6 +167,7 @@ class Replicas:
         """Handle an assignment, which is stored."""
         now = self._clock.seconds()
         context = self._context
+        has_same_peers = self.addresses == assign.peers and self.suspects == set(assign.suspects)
         self.addresses = dict(assign.peers)
         self.suspects = frozenset(assign.suspects)
         for server_id in self.addresses:
@@ -177,7 +178,8 @@ class Replicas:
             if driver is None:
                 range_ = TabletRange(assignment.id, assignment.lo, assignment.hi)
                 driver = self.add(range_, None)
-            driver.configure(assignment, now)
+            if not (has_same_peers and driver.is_steady and driver.assignment == assignment):
+                driver.configure(assignment, now)
         self._leading = -1
         assigned = {assignment.id for assignment in assign.tablets}
         for tablet, driver in self.drivers.items():

@@ -41,6 +41,8 @@ CHECKPOINT_S: Final = 2.0
 RECHECK_INTERVAL_S: Final = 5.0
 # A tablet that cannot be split, because nearly all of it is one row, is checked again after this growth.
 _GROWTH: Final = 1.25
+# A split makes a copy of the tablet start again, so it waits for one up to this fullness.
+_FULLNESS_WHILE_COPIED: Final = 2
 
 # Calls the coordinators: (message, type of the answer, timeout).
 Call = Callable[[Any, type[Any], float], Awaitable[Any]]
@@ -96,7 +98,7 @@ class Splitter:
                 if driver.id not in self._proposing:
                     self._proposing.add(driver.id)
                     self._run(self._propose(driver), driver)
-            elif self._is_too_large(driver) and (
+            elif self._is_due(driver) and (
                 largest is None or driver.size_bytes > largest.size_bytes
             ):
                 largest = driver
@@ -120,6 +122,13 @@ class Splitter:
             and not driver.tablet.is_frozen
             and not driver.tablet.damage
         )
+
+    def _is_due(self, driver: ReplicaDriver) -> bool:
+        primary = driver.replica.primary
+        if primary is None or not self._is_too_large(driver):
+            return False
+        is_copied = any(peer.state == "checkpoint" for peer in primary.peers.values())
+        return not is_copied or self._fullness(driver) > _FULLNESS_WHILE_COPIED
 
     async def _split(self, driver: ReplicaDriver) -> None:
         try:

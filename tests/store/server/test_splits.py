@@ -225,6 +225,19 @@ class SplitTests(SplitCase):
         self.assertLessEqual(len(servers.coordinator.tablets), 2)
         self.assertIn(last.version - 45, range(1, 13))
 
+    def test_split_waits_for_a_copy(self) -> None:
+        servers = self.serve(transfer_bytes_per_s=10_000)
+        servers.kill("s3")
+        servers.hosts["s3"].wipe()
+        rows = ROWS[:13]
+        for number, row in enumerate(rows):
+            if number == 9:
+                servers.hosts["s3"].start()
+                servers.run(1)
+            self.put(servers, row, Random(number).randbytes(10_000), number)
+        servers.until(lambda: len(servers.coordinator.tablets) > 1, 60)
+        self.assertIn("s3", servers.coordinator.tablets[0].members)
+
     def test_deletion(self) -> None:
         """A server deletes a tablet only if the coordinators confirm it and no longer assign it."""
         servers = self.serve()
