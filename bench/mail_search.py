@@ -149,7 +149,7 @@ async def _measure(table: Table, environment: Environment, messages: int) -> Non
     for label, text in {"rare": words[30_000][1:], "frequent": words[0]}.items():
         started = time.monotonic()
         everywhere = Text(text, ("body", "head", "header"))
-        found = await find_texts(index, environment, "inbox", [everywhere])
+        found = await find_texts(index, "inbox", [everywhere])
         seconds = time.monotonic() - started
         count = len(found.matches[everywhere].certain) if found else 0
         print(f"IMAP, a {label} text within words: {count:,} found in {1000 * seconds:,.0f} ms")

@@ -35,6 +35,7 @@ from penncloud.imap.search_scope import (
     Scope,
     WithFlag,
     WithText,
+    required_texts,
 )
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Ranges, Refused, is_in_ranges
@@ -50,7 +51,13 @@ from penncloud.services.mail.mailbox.cells import (
     added_fields,
     message_size,
 )
-from penncloud.services.mail.mailbox.uid_arrays import Uids, intersection, uid_array
+from penncloud.services.mail.mailbox.uid_arrays import (
+    Uids,
+    difference,
+    intersection,
+    uid_array,
+    union,
+)
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import MAX_HEADER_BYTES, Headers
 from penncloud.services.mail.message.summary import LISTED_FIELDS
@@ -136,12 +143,14 @@ class Candidate:
 class Key:
     """Tells whether a message matches, or None if more has to be read.
 
-    All that match are in `scope`. `is_exact`: no others are.
+    All that match are in `scope`. `is_exact`: no others are. `is_indexed`: no others are, except for
+    `Narrowing.uncertain`.
     """
 
     matches: Callable[[Candidate], bool | None]
     scope: Scope = EVERYTHING
     is_exact: bool = False
+    is_indexed: bool = False
 
 
 @frozen
@@ -305,8 +314,9 @@ class _Parser:
         scopes = [WithText(text)]
         if in_headers:
             self.field_texts.append(Text(wanted, _IN_PATH))
-            scopes.append(WithText(self.field_texts[-1]))
-        return Key(_contains(text, in_headers=in_headers), InAny(scopes))
+            scopes.append(WithText(self.field_texts[-1], is_decisive=False))
+        scope = InAny(scopes) if in_headers else scopes[0]
+        return Key(_contains(text, in_headers=in_headers), scope, is_indexed=True)
 
     def _field_key(self, name: str, raw: str) -> Key:
         wanted = _SPACES.sub(" ", fold(raw))
@@ -322,21 +332,31 @@ class _Parser:
         self.field_texts.append(text)
         self.reads_fields |= not is_listed
         scope = WithText(text, is_listed)
-        return Key(
-            _has_text(name, wanted, text), InAll([InField(whole), scope]) if whole else scope
-        )
+        matches = _has_text(name, wanted, text)
+        if whole:
+            return Key(matches, InAll([InField(whole), scope]))
+        return Key(matches, scope, is_indexed=True)
 
 
 def _all(keys: Sequence[Key]) -> Key:
-    if len(keys) == 1:
-        return keys[0]
-    scope, is_exact = InAll([key.scope for key in keys]), all(key.is_exact for key in keys)
-    return Key(lambda each: all_true(key.matches(each) for key in keys), scope, is_exact)
+    return keys[0] if len(keys) == 1 else _combined(keys, all_true, InAll)
 
 
 def _any(keys: Sequence[Key]) -> Key:
-    scope, is_exact = InAny([key.scope for key in keys]), all(key.is_exact for key in keys)
-    return Key(lambda each: any_true(key.matches(each) for key in keys), scope, is_exact)
+    return _combined(keys, any_true, InAny)
+
+
+def _combined(
+    keys: Sequence[Key],
+    decide: Callable[[Iterable[bool | None]], bool | None],
+    scope: type[InAll | InAny],
+) -> Key:
+    return Key(
+        lambda each: decide(key.matches(each) for key in keys),
+        scope([key.scope for key in keys]),
+        is_exact=all(key.is_exact for key in keys),
+        is_indexed=all(key.is_exact or key.is_indexed for key in keys),
+    )
 
 
 def _not(key: Key) -> Key:
@@ -451,14 +471,16 @@ class Searcher:
         self._check_client()
         selected, environment = self._selected, self._environment
         texts = [*search.texts, *search.field_texts]
-        narrowing = Narrowing(environment, self._index, selected, texts)
-        uids = selected.uids
+        key = search.key
+        narrowing = Narrowing(environment, self._index, selected, texts, required_texts(key.scope))
+        uids, certain = selected.uids, uid_array()
         if not selected.are_few(uids):
-            uids = await narrowing.narrow(search.key.scope, uids)
-            if search.key.is_exact:  # The client may not know of some deletions.
-                return Found(
-                    await intersection(environment, uids, (await narrowing.listing()).uids)
-                )
+            uids = await narrowing.narrow(key.scope, uids)
+            if key.is_exact or (key.is_indexed and not selected.are_few(uids)):
+                certain = await difference(environment, uids, narrowing.uncertain)
+                uids = await intersection(environment, uids, narrowing.uncertain)
+        if certain:  # The client may not know of some deletions.
+            certain = await intersection(environment, certain, (await narrowing.listing()).uids)
         if (search.texts or search.reads_fields) and len(uids) > _MAX_WITHOUT_INDEX:
             await narrowing.look_up_texts()
         found = Found()
@@ -469,7 +491,7 @@ class Searcher:
                 found.uids.append(each.flags.uid)
                 if search.has_modseq:
                     found.modseqs.append(each.flags.modseq)
-        return found
+        return Found(await union(environment, certain, found.uids)) if certain else found
 
     async def _decide(self, search: Search, candidates: list[Candidate]) -> list[Candidate]:
         """Return the messages that match, in their order."""

@@ -1,6 +1,7 @@
 """Narrows a search down to the messages that can match, so that the others are not read.
 
-Scopes of UIDs and flags are exact. The others may contain messages that do not match.
+Scopes of UIDs and flags are exact, and those of texts except for `Narrowing.uncertain`. The others may
+contain messages that do not match.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Ranges
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import paced
-from penncloud.services.mail.mailbox.cells import SEEN
+from penncloud.services.mail.mailbox.cells import MAX_UID, SEEN
 from penncloud.services.mail.mailbox.listings import Listing
 from penncloud.services.mail.mailbox.uid_arrays import (
     Uids,
@@ -26,14 +27,18 @@ from penncloud.services.mail.mailbox.uid_arrays import (
     within,
 )
 from penncloud.services.mail.search.field_lookups import find_in_field
+from penncloud.services.mail.search.folder_ids import find_listed, last_listed_uid
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.places import find_uids
-from penncloud.services.mail.search.substrings import IndexedMessages, Text, find_texts
+from penncloud.services.mail.search.substrings import IndexedMessages, Matches, Text, find_texts
 
 # Looking up a text in the index takes about as long as reading the entries of this many messages.
 _LOOKUP_COST: Final = 500
 # The same for finding the UID of a message that the index has found.
 _UID_COST: Final = 3
+# The same for beginning to read the ids of a folder. Then so many ids take as long as one entry.
+_LIST_COST: Final = 150
+_IDS_PER_ENTRY: Final = 150
 
 
 @frozen
@@ -68,10 +73,14 @@ class InField:
 
 @frozen
 class WithText:
-    """Messages with one of the texts of the search. `is_listed`: their entries would tell, too."""
+    """Messages with one of the texts of the search. `is_listed`: their entries would tell, too.
+
+    `is_decisive`: a message matches if the index is certain that it has the text.
+    """
 
     text: Text
     is_listed: bool = False
+    is_decisive: bool = True
 
 
 @frozen
@@ -91,14 +100,31 @@ class InAny:
     scopes: Sequence[Scope]
 
 
-_Stored = ChangedAfter | Received | InField | WithText
-Scope = InRanges | WithFlag | Outside | InAll | InAny | _Stored
+_Stored = ChangedAfter | Received | InField
+Scope = InRanges | WithFlag | WithText | Outside | InAll | InAny | _Stored
 EVERYTHING: Final = InAll(())
 
 _CHEAPEST_FIRST: Final = (
     *(InRanges, WithFlag, Outside, ChangedAfter),
     *(InAll, InAny, InField, WithText, Received),
 )
+
+
+@frozen
+class _Hits:
+    """The UIDs of `matches`, except in the `unknown` ranges."""
+
+    matches: Matches
+    certain: Uids
+    possible: Uids
+    unknown: Ranges = ()
+
+
+def required_texts(scope: Scope) -> set[Text]:
+    """Return texts that each message in a scope has."""
+    if isinstance(scope, InAll):
+        return set[Text]().union(*map(required_texts, scope.scopes))
+    return {scope.text} if isinstance(scope, WithText) else set()
 
 
 @define
@@ -112,10 +138,14 @@ class Narrowing:
     _index: MailIndex
     _selected: SelectedFolder
     _texts: Sequence[Text]  # that have not been looked up
+    _required: Collection[Text]
+    # Messages about which the index could not decide.
+    uncertain: Uids = field(factory=uid_array, init=False)
     indexed: IndexedMessages | None = field(default=None, init=False)
     # In messages.
     _spent: int = field(default=0, init=False)
     _listing: Listing | None = field(default=None, init=False)
+    _last_hits: _Hits | None = field(default=None, init=False)
 
     async def listing(self) -> Listing:
         self._listing = self._listing or await self._selected.listing()
@@ -125,9 +155,7 @@ class Narrowing:
         """Set and return `indexed`. All texts are looked up at once."""
         if texts := self._texts:
             self._texts = ()
-            self.indexed = await find_texts(
-                self._index, self._environment, self._selected.id, texts
-            )
+            self.indexed = await find_texts(self._index, self._selected.id, texts, self._required)
         return self.indexed
 
     async def narrow(self, scope: Scope, uids: Uids) -> Uids:
@@ -155,9 +183,55 @@ class Narrowing:
                     if len(found) < len(uids):
                         found = await union(environment, found, await self.narrow(each, uids))
                 return found
-        if self._selected.are_few(uids) or self._spent > len(self._selected.uids):
-            return uids
-        return await self._look_up(scope, uids)
+            case WithText():
+                certain, possible = await self._with_text(scope, uids)
+                found = await union(environment, certain, possible)
+                uncertain = possible if scope.is_decisive else found
+                self.uncertain = await union(environment, self.uncertain, uncertain)
+                return found
+        return await self._look_up(scope, uids) if self._may_read(uids) else uids
+
+    def _may_read(self, uids: Uids) -> bool:
+        return not self._selected.are_few(uids) and self._spent <= len(self._selected.uids)
+
+    async def _with_text(self, scope: WithText, uids: Uids) -> tuple[Uids, Uids]:
+        """Return those of the messages that have a text, and those that may."""
+        if not self._may_read(uids) or (scope.is_listed and len(uids) <= _LOOKUP_COST):
+            return uid_array(), uids
+        indexed, environment = await self.look_up_texts(), self._environment
+        if indexed is None or scope.text not in indexed.matches:
+            return uid_array(), uids
+        matches, hits = indexed.matches[scope.text], self._last_hits
+        if hits is None or hits.matches != matches:  # Required texts mostly have the same.
+            hits = self._last_hits = await self._find_uids(matches, uids)
+        if hits is None:
+            return uid_array(), uids
+        possible = await intersection(environment, uids, hits.possible)
+        for ranges in (indexed.not_indexed, hits.unknown):
+            possible = await union(environment, possible, within(uids, ranges))
+        return await intersection(environment, uids, hits.certain), possible
+
+    async def _find_uids(self, matches: Matches, uids: Uids) -> _Hits | None:
+        """Return None if reading the entries of the messages takes less time."""
+        mailbox, folder_id = self._selected.mailbox, self._selected.id
+        groups = matches.certain, matches.possible
+        cost = sum(map(len, groups)) * _UID_COST
+        list_cost = _LIST_COST + (uids[-1] - uids[0]) // _IDS_PER_ENTRY
+        if list_cost < min(cost, len(uids)):
+            first, last = uids[0], min(uids[-1], await last_listed_uid(mailbox, folder_id))
+            unknown = [(0, first - 1), (last + 1, MAX_UID)]
+            if first <= last and list_cost + len(within(uids, unknown)) < cost:
+                self._spent += list_cost
+                if found := await find_listed(mailbox, folder_id, first, last, groups):
+                    return _Hits(matches, found[0], found[1], unknown)
+        if cost > len(uids):
+            return None
+        self._spent += cost
+        certain, possible = [
+            await sorted_uids(self._environment, await find_uids(mailbox, folder_id, ids))
+            for ids in groups
+        ]
+        return _Hits(matches, certain, possible)
 
     async def _with_flag(self, flag: str, uids: Uids) -> Uids:
         listing, environment = await self.listing(), self._environment
@@ -185,15 +259,6 @@ class Narrowing:
                 self._spent += _LOOKUP_COST
                 if hits := await find_in_field(self._index, mailbox, folder_id, text):
                     found, not_indexed = hits.uids, hits.not_indexed
-            case WithText(text, is_listed) if not is_listed or len(uids) > _LOOKUP_COST:
-                indexed = await self.look_up_texts()
-                if indexed and (matches := indexed.matches.get(text)):
-                    not_indexed = indexed.not_indexed
-                    cost = (len(matches.certain) + len(matches.possible)) * _UID_COST
-                    if cost <= len(uids):
-                        self._spent += cost
-                        ids = matches.certain | matches.possible
-                        found = await find_uids(mailbox, folder_id, ids)
         if found is None:
             return uids
         known = await intersection(environment, uids, await sorted_uids(environment, found))

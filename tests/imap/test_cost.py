@@ -13,6 +13,7 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN, message_size
 from penncloud.services.mail.mailbox.listings import Listings
 from penncloud.services.mail.message.summary import summarize
+from penncloud.services.mail.search import folder_ids
 from penncloud.services.mail.search.query import parse_query
 from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.store.table import scan_all
@@ -42,6 +43,14 @@ class CostCase(SessionTestCase):
     def day(self, days_ago=0):
         now_s = self.world.mail.environment.now()
         return f"{datetime.fromtimestamp(now_s - days_ago * DAY_S, UTC):%d-%b-%Y}"
+
+    def use_lists_and_filters(self):
+        """Treat small folders like large ones."""
+        self.patch(search_scope, "_LOOKUP_COST", 0)
+        self.patch(search_scope, "_LIST_COST", 0)
+        self.patch(folder_ids, "_MIN_NEW", 2)
+        self.patch(folder_ids, "_UIDS_PER_CELL", 25)
+        self.patch(segments, "_MIN_FILTERED_DOCUMENTS", 10)
 
     def count_reads(self):
         """Return a counter of the requests and cells that are read, except for the checks of logins."""
@@ -188,6 +197,19 @@ class CountTests(CostCase):
             )
             requests.append(reads["requests"])
         self.assertLessEqual(requests[1], requests[0] + 1)  # Entries are read in batches.
+
+    async def test_search_with_many_hits_reads_none_of_them(self):
+        self.use_lists_and_filters()
+        client, _ = await self.prepare("bob", 100)
+        await self.world.mailbox().editor.move("inbox", range(1, 102), "archive")
+        await self.index()
+        await self.send(client, "SELECT Archive")
+        reads = self.count_reads()
+        for keys in ("BODY ext", "TEXT today", "SUBJECT about BODY text", "FROM u@example.org"):
+            reads.clear()
+            [line] = await self.send(client, f"SEARCH RETURN (COUNT) {keys}")
+            self.assertIn("COUNT 100", line)
+            self.assertLess(reads["cells"], 100, keys)
 
     async def test_listings_are_kept_up_to_a_number_of_bytes(self):
         for name in SIZES:
@@ -353,6 +375,33 @@ class EquivalenceTests(CostCase):
             await compare(f"UID FETCH 1:* FLAGS (CHANGEDSINCE {self.modseq(chance)} VANISHED)")
             for _ in range(4):
                 await compare(f"UID SEARCH {self.key(chance)}")
+
+    async def test_random_searches_with_lists_and_filters(self):
+        self.use_lists_and_filters()
+        self.patch(search_scope, "_UID_COST", 10)
+        self.patch(segments, "_BLOCK_BYTES", 200)
+        chance = random.Random(3)
+        for _ in range(30):
+            await self.deliver(chance)
+        await self.index()
+        client = await self.world.client()
+        await self.send(client, "SELECT INBOX")
+
+        def key():
+            value = chance.choice(self.values)[1]
+            text = chance.choice(re.findall(r"\w+", value) + re.findall(r"\w*@[\w.]*", value))
+            name = chance.choice(("BODY", "TEXT", "TEXT", "FROM", "SUBJECT"))
+            return f"{name} {{{len(text.encode())}+}}\r\n{text}"
+
+        for _ in range(60):
+            await self.change(chance)
+            await self.send(client, "NOOP")
+            form = chance.choice(("{}", "{} {}", "OR {} {}", "{} NOT {}", "UID 9:27 {}"))
+            command = "UID SEARCH " + form.format(key(), key())
+            self.use_shortcuts(False)
+            expected = await self.send(client, command)
+            self.use_shortcuts(True)
+            self.assertEqual(await self.send(client, command), expected, command)
 
     def check_description(self, answer, flags):
         self.assertIn(f"* {len(flags)} EXISTS", answer)

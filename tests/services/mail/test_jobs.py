@@ -139,7 +139,7 @@ class IndexingTests(TestCase):
         self.assertEqual(await self.unindexed(), 0)
 
     async def test_large_backlog_is_left_to_the_indexing_job(self):
-        self.patch(index, "_NEW_PER_SEGMENT", 1)
+        self.patch(index, "_NEW_PER_SEGMENT", 5)
         await self.deliver(12)
         self.assertEqual(
             await self.world.run_jobs(), [("mail-upkeep", "bob"), ("mail-indexing", "bob")]

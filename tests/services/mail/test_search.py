@@ -264,7 +264,6 @@ class MailSearchTests(SearchCase):
         self.patch(segments, "_BLOCK_BYTES", 60)
         self.patch(segments, "_CELLS_PER_WRITE", 1)
         self.patch(segments, "DOCUMENTS_PER_CELL", 4)
-        self.patch(searcher, "DOCUMENTS_PER_CELL", 4)
         self.patch(merging, "_BLOCKS_PER_MERGE", 2)
 
     async def test_segments_are_merged(self) -> None:

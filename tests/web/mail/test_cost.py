@@ -7,7 +7,6 @@ from penncloud.services.base.text_index import segments
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import FLAGGED, SEEN
 from penncloud.services.mail.message.summary import summarize
-from penncloud.services.mail.search import searcher
 from tests.harness.costs import count_reads
 from tests.web.frontend import start_frontend
 
@@ -51,7 +50,6 @@ class MailCostTests(TestCase):
             "/mail/search?q=in:archive": "n1n",
         }
         self.patch(segments, "DOCUMENTS_PER_CELL", 10)
-        self.patch(searcher, "DOCUMENTS_PER_CELL", 10)
         costs = {path: [] for path in pages}
         for name, size in SIZES.items():
             browser = self.frontend.browser()

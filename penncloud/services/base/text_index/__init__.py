@@ -1,6 +1,6 @@
 """The full-text index, which any feature can keep in a row of its own.
 
-`words` divides texts, `segments` stores terms with their documents, and
+`words` divides texts, `segments` stores terms with their documents, `grams` finds parts of words, and
 `merging` keeps the segments few. `index` puts them together: start there. `query` parses what users enter,
 with `dates` for its days, and finds it in a text.
 

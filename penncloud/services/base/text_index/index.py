@@ -14,7 +14,6 @@ A job adds what has changed, and stores with it how far it has come:
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import (
     AsyncGenerator,
@@ -44,7 +43,6 @@ from penncloud.services.base.text_index.merging import (
     segments_to_merge,
 )
 from penncloud.services.base.text_index.segments import (
-    DOCUMENTS_PER_CELL,
     SEGMENT_CELLS,
     Document,
     Postings,
@@ -54,6 +52,7 @@ from penncloud.services.base.text_index.segments import (
     SegmentWriter,
     TermRange,
     add_terms,
+    blocks_of,
     decode_terms,
     encode_documents,
     encode_terms,
@@ -83,8 +82,7 @@ class ListedSegment(Segment, frozen=True):
     first_terms: tuple[str, ...] = ()
 
     def blocks_of(self, terms: TermRange) -> Sequence[str]:
-        start = max(0, bisect_right(self.first_terms, terms.start) - 1)
-        return self.first_terms[start : bisect_left(self.first_terms, terms.stop)]
+        return [self.first_terms[each] for each in blocks_of(self.first_terms, terms)]
 
 
 class State(msgspec.Struct, frozen=True):
@@ -248,13 +246,8 @@ class TextIndex:
             numbers = _numbers_with_all(segment, blocks)
         else:
             numbers = await self._environment.run_in_thread(_numbers_with_all, segment, blocks)
-        start = -1
-        documents: Sequence[Document] = ()
-        for number in numbers:
-            if number - number % DOCUMENTS_PER_CELL != start:
-                start = number - number % DOCUMENTS_PER_CELL
-                documents = await self._segments.documents(segment, start)
-            yield documents[number - start]
+        async for _, document in self._segments.documents(segment, numbers):
+            yield document
 
 
 def _listed(segment_id: str, documents: Sequence[Document], firsts: list[str]) -> ListedSegment:

@@ -21,6 +21,7 @@ from penncloud.services.base.records import Row, Span
 from penncloud.services.base.text_index.segments import (
     SEGMENTS,
     Document,
+    FilterEncoder,
     Segment,
     SegmentReader,
     SegmentWriter,
@@ -34,7 +35,11 @@ from penncloud.store.table import Conflict, IfVersion
 
 # A term of a larger segment would need too much space in its cell.
 _MAX_DOCUMENTS: Final = 100_000
-_BLOCKS_PER_MERGE: Final = 16
+# A segment with up to so many documents is merged with any other, or with half as many documents.
+_TINY: Final = 100
+_SMALL: Final = 1000
+# About so many blocks of all sources together are in memory.
+_BLOCKS_PER_MERGE: Final = 40
 # Unpublished segments are deleted after this time.
 _ABANDONED_S: Final = 3600.0
 
@@ -53,9 +58,12 @@ class Merged:
 
 
 class SegmentMerger:
-    """Merges and deletes the segments in one row."""
+    """Merges and deletes the segments in one row. `has_filters`: the index is searched within words."""
 
-    def __init__(self, row: Row, environment: Environment, block_bytes: int = 0) -> None:
+    def __init__(
+        self, row: Row, environment: Environment, block_bytes: int = 0, *, has_filters: bool = False
+    ) -> None:
+        self._has_filters = has_filters
         self._block_bytes = block_bytes
         self._environment = environment
         self._row = row
@@ -78,15 +86,18 @@ class SegmentMerger:
         run_in_thread = self._environment.run_in_thread
         kept = await existing(id_ for documents in old for _, id_ in documents)
         documents, new_numbers = await run_in_thread(_renumber, old, kept)
+        del old, kept
         has_more = any(each.has_more for each in sources)
         merged = Segment(new_segment_id(self._environment), len(documents), has_more)
         writer = SegmentWriter(self._row)
         await writer.add(await run_in_thread(encode_documents, merged.id, documents))
         largest = max(sources, key=lambda each: each.documents)
+        blocks_at_once = max(1, _BLOCKS_PER_MERGE // len(sources))
+        filters = FilterEncoder(merged)
         start: str | None = ""
         firsts: list[str] = []
         while documents and start is not None:
-            stop = await self._segments.next_block(largest, start, _BLOCKS_PER_MERGE)
+            stop = await self._segments.next_block(largest, start, blocks_at_once)
             terms = TermRange(start, "\U0010ffff" if stop is None else stop)
             blocks = await gather(self._segments.read_terms(each, terms) for each in sources)
             cells = await run_in_thread(
@@ -94,7 +105,11 @@ class SegmentMerger:
             )
             firsts += first_terms(cells)
             await writer.add(cells)
+            if self._has_filters and filters.is_wanted:
+                await run_in_thread(filters.add, cells)
             start = stop
+        if self._has_filters and filters.is_wanted:
+            await writer.add(await run_in_thread(filters.cells))
         if not await publish(Merged(merged, documents, firsts, writer)):
             await self.delete([merged])
             return False
@@ -153,22 +168,22 @@ class SegmentMerger:
 
 
 def segments_to_merge(segments: Sequence[Segment], at_most: int) -> list[Segment]:
-    """Return the smallest segments, and larger ones that are not much larger, if there are too many.
+    """Return the smallest segments if there are too many. Those that can hardly grow do not count.
 
-    So each document is written again only about as often as the number of documents doubles.
+    A large segment is only rewritten together with as many other documents. So each document is written again
+    at most as often as their number doubles, and a large index can have some more segments than `at_most`.
     """
-    if len(segments) <= at_most:
+    if sum(3 * each.documents <= _MAX_DOCUMENTS for each in segments) <= at_most:
         return []
-    chosen: list[Segment] = []
-    total = 0
-    for each in sorted(segments, key=lambda segment: segment.documents):
-        if total + each.documents > _MAX_DOCUMENTS or (
-            len(chosen) > 1 and each.documents > 2 * total
-        ):
+    ordered = sorted(segments, key=lambda each: each.documents)
+    chosen = total = 0
+    for count, size in enumerate((each.documents for each in ordered), 1):
+        if total + size > _MAX_DOCUMENTS:
             break
-        chosen.append(each)
-        total += each.documents
-    return chosen if len(chosen) > 1 else []
+        if size <= max(total, min(2 * total, _SMALL)) or (count == 2 and size <= _TINY):
+            chosen = count
+        total += size
+    return ordered[:chosen]
 
 
 def _renumber(

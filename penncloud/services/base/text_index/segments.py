@@ -6,17 +6,18 @@ A segment covers some documents and is never changed. Its documents are numbered
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 
 Terms are stored in blocks. Each block has a second cell with only its terms, for searches within words.
+A large segment can also have the filters of `grams`, which save reading most of those cells.
 """
 
 from __future__ import annotations
 
 import heapq
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from functools import lru_cache, partial
-from itertools import accumulate, groupby
+from itertools import accumulate, islice
 from operator import sub
 from typing import Any, Final
 
@@ -25,9 +26,10 @@ import zstandard
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.scheduling.long_work import Pace, chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import BYTES, TEXT, Codec, Columns, Layout, Record, Row, digits
+from penncloud.services.base.text_index import grams
 from penncloud.store.table import (
     Conflict,
     PutCell,
@@ -41,6 +43,10 @@ _BLOCK_BYTES: Final = 48 * 1024
 # Cells and bytes that one mutation writes.
 _CELLS_PER_WRITE: Final = 200
 _BYTES_PER_WRITE: Final = 1024 * 1024
+# Cells of documents or words that one request reads.
+_CELLS_PER_READ: Final = 32
+# The words of a smaller segment take about as long to read as its filters.
+_MIN_FILTERED_DOCUMENTS: Final = 2000
 _TERMS_PER_SORT: Final = 5000
 _REMEMBERED_LISTS: Final = 4096
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -48,6 +54,7 @@ _decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
 
 # The time of a document, in a unit that its feature chooses, and its id.
 Document = tuple[int, str]
+_decode_document: Final = msgspec.msgpack.Decoder(Document).decode
 # The numbers of each term as the bytes of an `array("I")`. So many lists would hold up the garbage collector.
 Postings = dict[str, bytearray]
 
@@ -84,11 +91,16 @@ def unpack(value: bytes, kind: Any) -> Any:
     return msgspec.msgpack.decode(zstandard.ZstdDecompressor().decompress(value), type=kind)
 
 
+def blocks_of(firsts: Sequence[str], terms: TermRange) -> range:
+    """Return the numbers of the blocks that have a range of terms, given the first term of each block."""
+    return range(max(0, bisect_right(firsts, terms.start) - 1), bisect_left(firsts, terms.stop))
+
+
 _PACKED: Final = "compressed MessagePack"
 SEGMENT_CELLS: Final = Layout()
 _DOCUMENTS: Final = SEGMENT_CELLS.columns(
     "2-segment/ID/documents/NUMBER",
-    Codec[Sequence[Document]](_PACKED, pack, lambda data: unpack(data, list[Document])),
+    Codec[bytes](_PACKED, bytes, bytes),
     "up to 1,000 documents of a segment, from NUMBER on",
     key=(TEXT, digits(8)),
 )
@@ -105,7 +117,18 @@ _WORDS: Final = SEGMENT_CELLS.columns(
     "the terms of that block without their documents",
     key=(TEXT, TEXT),
 )
-# All three together, for deleting.
+_FIRST_TERMS: Final = SEGMENT_CELLS.columns(
+    "2-segment/ID/first-terms",
+    Codec[Sequence[str]](_PACKED, pack, lambda data: unpack(data, list[str])),
+    "the first term of each block, if the segment has `grams`",
+)
+_GRAMS: Final = SEGMENT_CELLS.columns(
+    "2-segment/ID/grams/NUMBER",
+    Codec[bytes](_PACKED, pack, lambda data: unpack(data, bytes)),
+    "which blocks may have some parts of words",
+    key=(TEXT, digits(3)),
+)
+# All together, for deleting.
 SEGMENTS: Final = Layout().columns("2-segment/ID/PART", BYTES, "", key=(TEXT, TEXT))
 
 
@@ -116,6 +139,7 @@ class SegmentCell:
     operation: PutCell
     first_term: str | None = None  # if it is a block of terms
     begins: str = ""  # the id of its segment, if it is the first cell
+    words: bytes = b""  # if it has the words of a block
 
 
 class Segment(msgspec.Struct, frozen=True):
@@ -145,7 +169,7 @@ def encode_documents(segment_id: str, documents: Sequence[Document]) -> list[Seg
     """Return the cells for a segment's documents, newest first."""
     return [
         SegmentCell(
-            _DOCUMENTS[segment_id, start].put(documents[start : start + DOCUMENTS_PER_CELL]),
+            _DOCUMENTS[segment_id, start].put(pack(documents[start : start + DOCUMENTS_PER_CELL])),
             begins="" if start else segment_id,
         )
         for start in range(0, len(documents), DOCUMENTS_PER_CELL)
@@ -162,7 +186,8 @@ def encode_terms(segment_id: str, postings: Postings, block_bytes: int = 0) -> l
         if block:
             first = next(iter(block))
             cells.append(SegmentCell(_TERMS[segment_id, first].put(pack(block)), first))
-            cells.append(SegmentCell(_WORDS[segment_id, first].put("\n".join(block).encode())))
+            words = "\n".join(block).encode()
+            cells.append(SegmentCell(_WORDS[segment_id, first].put(words), words=words))
 
     # Most terms are rare, so many have the same documents.
     @lru_cache(_REMEMBERED_LISTS)
@@ -188,6 +213,31 @@ def first_terms(cells: Iterable[SegmentCell]) -> list[str]:
     return [each.first_term for each in cells if each.first_term is not None]
 
 
+class FilterEncoder:
+    """Makes the cells for `SegmentReader.read_containing` from all blocks of a segment, if it is large."""
+
+    def __init__(self, segment: Segment) -> None:
+        self._segment = segment
+        self._firsts: list[str] = []
+        self._filters = grams.GramFilters()
+
+    @property
+    def is_wanted(self) -> bool:
+        is_large = self._segment.documents >= _MIN_FILTERED_DOCUMENTS
+        return is_large and len(self._firsts) <= grams.MAX_BLOCKS
+
+    def add(self, cells: Sequence[SegmentCell]) -> None:
+        self._firsts += first_terms(cells)
+        for each in cells:
+            if each.words:
+                self._filters.add_block(each.words)
+
+    def cells(self) -> list[SegmentCell]:
+        id_ = self._segment.id
+        puts = [_GRAMS[id_, number].put(each) for number, each in enumerate(self._filters.cells())]
+        return [SegmentCell(each) for each in (*puts, _FIRST_TERMS[id_].put(self._firsts))]
+
+
 def decode_block(block: bytes) -> dict[str, msgspec.Raw]:
     """Return the terms of a block. Their values are for `decode_numbers`, which few of them need."""
     terms: dict[str, msgspec.Raw] = unpack(block, dict[str, msgspec.Raw])
@@ -200,10 +250,11 @@ def decode_numbers(value: bytes | msgspec.Raw) -> Iterator[int]:
 
 def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, Iterator[int]]]:
     """Yield the terms of a range with their sorted numbers. `blocks` is the result of `read_terms`."""
-    return ((term, decode_numbers(value)) for term, value in _encoded_terms(blocks, terms))
+    return ((term, decode_numbers(value)) for term, value in encoded_terms(blocks, terms))
 
 
-def _encoded_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, msgspec.Raw]]:
+def encoded_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, msgspec.Raw]]:
+    """Like `decode_terms`, with the values for `decode_numbers`."""
     prefix = terms.prefix.encode(errors="ignore")
     for data in map(zstandard.ZstdDecompressor().decompress, blocks):
         # Most segments lack a rare word, and decoding a block takes many times as long as this.
@@ -229,7 +280,7 @@ def merge_terms(
     merged: Postings = defaultdict(bytearray)
     for each, renumbered in zip(blocks, new_numbers, strict=True):
         renumber = lru_cache(_REMEMBERED_LISTS)(partial(_renumber, renumbered))
-        for term, value in _encoded_terms(each, terms):
+        for term, value in encoded_terms(each, terms):
             if kept := renumber(bytes(value)):
                 merged[term] += kept
     return encode_terms(segment_id, merged, block_bytes)
@@ -247,32 +298,65 @@ class SegmentReader:
         self._environment = environment
         self._row = row
 
-    async def documents(self, segment: Segment, start: int) -> Sequence[Document]:
-        """Return the documents in the cell that begins with number `start`. Raises Conflict if it is gone."""
-        documents = await self._row.get(_DOCUMENTS[segment.id, start])
-        if documents is None:
-            raise Conflict(0, None)
-        return documents
+    async def documents(
+        self, segment: Segment, numbers: Iterable[int]
+    ) -> AsyncIterator[tuple[int, Document]]:
+        """Yield ascending numbers with their documents. Raises Conflict if the segment is deleted.
+
+        Each read is for more documents than the one before, because most callers stop early.
+        """
+        remaining, count = iter(numbers), 1
+        cells: dict[int, bytes] = {}
+        start, encoded = -1, []
+        while part := [*islice(remaining, count)]:
+            count = min(4 * count, _CELLS_PER_READ)
+            if starts := sorted({each - each % DOCUMENTS_PER_CELL for each in part} - {start}):
+                cells = await self._document_cells(segment, starts)
+            for number in part:
+                if number - number % DOCUMENTS_PER_CELL != start:
+                    start = number - number % DOCUMENTS_PER_CELL
+                    encoded = unpack(cells[start], list[msgspec.Raw])
+                yield number, _decode_document(encoded[number - start])
 
     async def all_documents(self, segment: Segment) -> list[Document]:
         """Raises Conflict if the segment is deleted."""
         documents: list[Document] = []
-        starts = range(0, segment.documents, DOCUMENTS_PER_CELL)
-        async for start in paced(self._environment, starts):
-            documents += await self.documents(segment, start)
+        for starts in chunks(range(0, segment.documents, DOCUMENTS_PER_CELL), _CELLS_PER_READ):
+            cells = await self._document_cells(segment, starts)
+            async for cell in paced(self._environment, cells.values()):
+                documents += unpack(cell, list[Document])
         return documents
 
-    async def ids(self, segment: Segment, numbers: Set[int]) -> dict[int, str]:
-        """Return the ids of some documents by number. Raises Conflict if the segment is deleted."""
-        ids: dict[int, str] = {}
-        ordered = await paced_sorted(self._environment, numbers)
-        for cell, wanted in groupby(ordered, lambda number: number // DOCUMENTS_PER_CELL):
-            documents = await self.documents(segment, cell * DOCUMENTS_PER_CELL)
-            ids.update((number, documents[number % DOCUMENTS_PER_CELL][1]) for number in wanted)
-        return ids
+    async def ids(self, segment: Segment, groups: Sequence[Sequence[int]]) -> list[list[str]]:
+        """Return the ids for each group of ascending numbers. Raises Conflict if the segment is deleted."""
+
+        def in_cell(start: int, numbers: Sequence[int]) -> Sequence[int]:
+            stop = start + DOCUMENTS_PER_CELL
+            return numbers[bisect_left(numbers, start) : bisect_left(numbers, stop)]
+
+        found: list[list[str]] = [[] for _ in groups]
+        starts = range(0, segment.documents, DOCUMENTS_PER_CELL)
+        needed = (start for start in starts if any(in_cell(start, each) for each in groups))
+        pace = Pace(self._environment)
+        for part in chunks(needed, _CELLS_PER_READ):
+            for start, cell in (await self._document_cells(segment, part)).items():
+                encoded = unpack(cell, list[msgspec.Raw])
+                for ids, numbers in zip(found, groups, strict=True):
+                    ids += [
+                        _decode_document(encoded[x - start])[1] for x in in_cell(start, numbers)
+                    ]
+                    await pace.step()
+        return found
+
+    async def _document_cells(self, segment: Segment, starts: Sequence[int]) -> dict[int, bytes]:
+        found = await self._row.get_many([_DOCUMENTS[segment.id, each] for each in starts])
+        cells = {start: cell for start, cell in zip(starts, found, strict=True) if cell}
+        if len(cells) < len(starts):
+            raise Conflict(0, None)
+        return cells
 
     async def read_terms(self, segment: Segment, terms: TermRange) -> list[bytes]:
-        """Return the blocks that contain the terms of a range. One term takes one read."""
+        """Return the blocks that contain the terms of a range. Most words take one read."""
         return [each.value for each in await self._covering(_TERMS.under(segment.id), terms)]
 
     async def read_blocks(self, segment: Segment, firsts: Sequence[str]) -> dict[str, bytes]:
@@ -297,15 +381,47 @@ class SegmentReader:
                 await pace.step()
         return [each for each in await self._row.get_many([*columns]) if each]
 
+    async def read_containing(
+        self, segment: Segment, words: Mapping[TermRange, Collection[str]]
+    ) -> list[bytes]:
+        """Like `read_with_words`, for long ranges."""
+        if segment.documents < _MIN_FILTERED_DOCUMENTS:
+            return await self.read_with_words(segment, words)
+        texts = set[str]().union(*words.values())
+        columns = {x: _GRAMS[segment.id, x] for text in texts for x in grams.cells_for(text)}
+        loaded = await self._row.load([_FIRST_TERMS[segment.id], *columns.values()])
+        firsts = loaded[_FIRST_TERMS[segment.id]].value
+        if firsts is None:
+            return await self.read_with_words(segment, words)
+        pace = Pace(self._environment)
+        cells = {number: loaded[column].value_or(b"") for number, column in columns.items()}
+        candidates: dict[str, list[bytes]] = defaultdict(list)
+        for terms, searched in words.items():
+            for text in searched:
+                blocks, encoded = grams.blocks_with(text, cells), text.encode()
+                for number in blocks_of(firsts, terms):
+                    if blocks >> number & 1:
+                        candidates[firsts[number]].append(encoded)
+                await pace.step()
+        found = []
+        for part in chunks(candidates, _CELLS_PER_READ):
+            slots = await self._row.read_many([_WORDS[segment.id, first] for first in part])
+            for first, slot in zip(part, slots, strict=True):
+                if any(map(slot.value_or(b"").__contains__, candidates[first])):
+                    found.append(_TERMS[segment.id, first])
+                await pace.step()
+        return [each for each in await self._row.get_many(found) if each]
+
     async def _covering(
         self, blocks: Columns[str, bytes], terms: TermRange
     ) -> list[Record[str, bytes]]:
         """Return the cells for a range of terms. Their keys are their first terms."""
-        records = [*await self._row.page(blocks.through(terms.start), 1, reverse=True)]
-        further = blocks.after(terms.start).before(terms.stop)
-        if further.start < further.stop:
-            records += [each async for each in self._row.scan(further)]
-        return records
+        last = await self._row.page(blocks.before(terms.stop), 1, reverse=True)
+        if not last or last[0].key <= terms.start:
+            return [*last]
+        first = await self._row.page(blocks.through(terms.start), 1, reverse=True)
+        between = self._row.scan(blocks.after(terms.start).before(last[0].key))
+        return [*first, *[each async for each in between], *last]
 
     async def read_ranges(
         self, segment: Segment, ranges: Collection[TermRange]

@@ -38,12 +38,17 @@ _IN_LOCAL_PART: Final = rf"[{_IN_WORD}_.+\-]"
 
 _TOKEN: Final = regex.compile(rf"({_WORD})|({_SYLLABLE})|\S", regex.VERSION1)
 _RUN: Final = regex.compile(rf"{_WORD}|(?:{_SYLLABLE})++|\S", regex.VERSION1)
-_ASCII_RUN: Final = re.compile(r"[a-z0-9]+|\S")
 _SYLLABLES: Final = regex.compile(_SYLLABLE, regex.VERSION1)
 _ADDRESS: Final = regex.compile(
     rf"(?<!{_IN_LOCAL_PART})[.+\-]*+({_IN_LOCAL_PART}++@{_WORD}(?:(?:\.|-++){_WORD})*+)",
     regex.VERSION1,
 )
+# The same for ASCII, which is most text and takes a fraction of the time.
+_ASCII_ADDRESS: Final = re.compile(
+    r"(?a)(?<![\w.+-])(?=[.+-]*+([\w.+-]++@[^\W_]++(?:(?:\.|-++)[^\W_]++)*))"
+)
+_ASCII_WORDS: Final = bytes(x if chr(x).isalnum() else ord(" ") for x in range(256))
+_ASCII_NOT_SIGNS: Final = bytes(x for x in range(128) if chr(x).isalnum() or chr(x).isspace())
 # Signs that a phrase has to match. The others are punctuation, which only separates words.
 _SIGNIFICANT: Final = regex.compile(r"[[\p{S}\p{Cn}\p{Co}\p{Cf}#%&@§]--[<>]]", regex.VERSION1)
 # Signs that are written with or without a space, as in "5 €".
@@ -55,16 +60,14 @@ _MAX_GAP_CHARS: Final = 100
 def indexed_words(text: str) -> Iterator[set[str]]:
     """Yield what the index has of a folded text, in portions."""
     for piece in pieces(text):
-        found = set(piece.split())
-        others = set(filterfalse(str.isalnum, found))
-        if not piece.isascii():
-            others.update(filterfalse(str.isascii, found))
-        found -= others
-        found.update(_ASCII_RUN.findall(" ".join(filter(str.isascii, others))))
-        if not piece.isascii():
-            for run in _RUN.findall(" ".join(filterfalse(str.isascii, others))):
+        if piece.isascii():
+            found = _ascii_words(piece)
+        else:
+            parts = set(piece.split())
+            found = _ascii_words(" ".join(filter(str.isascii, parts)))
+            others = [*filterfalse(str.isascii, parts)]
+            for run in _RUN.findall(" ".join(others)):
                 found.update(_split(run, with_single=True))
-        if "@" in piece:
             with_at = " ".join(each for each in others if "@" in each)
             found.update(_ADDRESS.findall(with_at, overlapped=True))
         for word in [each for each in found if len(each) > MAX_WORD_CHARS]:
@@ -73,6 +76,15 @@ def indexed_words(text: str) -> Iterator[set[str]]:
             starts = range(MAX_PART_CHARS, len(word) - MAX_PART_CHARS, MAX_PART_CHARS)
             found.update(" " + word[start : start + MAX_WORD_CHARS] for start in starts)
         yield found
+
+
+def _ascii_words(text: str) -> set[str]:
+    data = text.encode()
+    found = set(data.translate(_ASCII_WORDS).decode().split())
+    found.update(data.translate(None, _ASCII_NOT_SIGNS).decode())
+    if "@" in found:
+        found.update(_ASCII_ADDRESS.findall(" ".join({x for x in text.split() if "@" in x})))
+    return found
 
 
 def searched_words(text: str) -> list[str]:

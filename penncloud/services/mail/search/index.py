@@ -18,15 +18,17 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.scheduling.long_work import chunks, paced, paced_sorted
+from penncloud.platform.scheduling.long_work import CHUNK_ITEMS, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Read
 from penncloud.services.base.text_index.merging import Merged, SegmentMerger, segments_to_merge
 from penncloud.services.base.text_index.segments import (
     Document,
+    FilterEncoder,
     Postings,
     Segment,
+    SegmentCell,
     SegmentReader,
     SegmentWriter,
     TermRange,
@@ -40,13 +42,14 @@ from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MESSAGES, Entry
 from penncloud.services.mail.mailbox.labels import Label
 from penncloud.services.mail.mailbox.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
+from penncloud.services.mail.search.folder_ids import delete_ids, has_large_folder, store_ids
 from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
 from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH, id_term, path_terms, terms_of
 from penncloud.store.table import Conflict, IfVersion, PutCell
 
 # Messages that are added at once, and segments that one update adds.
-_NEW_PER_SEGMENT: Final = 500
-_SEGMENTS_PER_UPDATE: Final = 10
+_NEW_PER_SEGMENT: Final = 2500
+_SEGMENTS_PER_UPDATE: Final = 2
 # A segment is written when it has more terms, which are in memory until then.
 _MAX_NEW_TERMS: Final = 300_000
 # A search first adds messages in such steps, for about this time.
@@ -84,8 +87,14 @@ class Progress(msgspec.Struct, frozen=True):
     last: int
 
 
+class DatedSegment(Segment, frozen=True):
+    """A segment with the time of its newest message. Servers of 0.5 leave that out."""
+
+    newest: int = 2**62
+
+
 class IndexState(msgspec.Struct, frozen=True):
-    segments: list[Segment] = []
+    segments: list[DatedSegment] = []
     folders: dict[str, Progress] = {}
     format: int = 0
 
@@ -117,11 +126,11 @@ class MailIndex:
     """The search index of one user's mailbox."""
 
     def __init__(self, mailbox: Mailbox[Read]) -> None:
-        self._environment = mailbox.environment
+        self.environment = mailbox.environment
         self._mailbox = mailbox
         self.row = mailbox.row.index
-        self.segments = SegmentReader(self.row, self._environment)
-        self._merger = SegmentMerger(self.row, self._environment)
+        self.segments = SegmentReader(self.row, self.environment)
+        self._merger = SegmentMerger(self.row, self.environment, has_filters=True)
 
     async def read_state(self) -> tuple[int, IndexState]:
         """Return the version of the state, and the state."""
@@ -148,7 +157,7 @@ class MailIndex:
 
     async def catch_up(self, known: Snapshot | None = None) -> bool:
         """Add messages for as long as a search can wait. Return whether the index is complete."""
-        clock = self._environment.reactor
+        clock = self.environment.reactor
         end_s = clock.seconds() + _CATCH_UP_S
         for step in range(_STEPS_PER_SEARCH):
             if not await self.add_new(_NEW_PER_STEP, None if step else known):
@@ -213,13 +222,13 @@ class MailIndex:
     ) -> None:
         """Add the entries before `progress` to `entries`."""
         folder_id = status.folder.id
-        first, count = progress[folder_id].first, at_most - len(entries)
-        if first <= 1 or count <= 0:
-            return
-        older = MESSAGES.under(folder_id).before(first)
-        page = await self._mailbox.row.page(older, count, reverse=True)
-        entries.update((id_term(entry), entry) for _, entry in page.values())
-        first = page[-1].key if page.more else 1
+        first = progress[folder_id].first
+        while first > 1 and len(entries) < at_most:
+            count = min(at_most - len(entries), CHUNK_ITEMS)
+            older = MESSAGES.under(folder_id).before(first)
+            page = await self._mailbox.row.page(older, count, reverse=True)
+            entries.update((id_term(entry), entry) for _, entry in page.values())
+            first = page[-1].key if page.more else 1
         progress[folder_id] = msgspec.structs.replace(progress[folder_id], first=first)
 
     async def _known(self, state: IndexState, id_terms: Collection[str]) -> set[str]:
@@ -239,29 +248,28 @@ class MailIndex:
             terms = chain.from_iterable(map(decode_block, chain(*found)))
             return {each for each in terms if each.partition(" ")[0] in ids}
 
-        return await self._environment.run_in_thread(find)
+        return await self.environment.run_in_thread(find)
 
     async def _write(
         self, writer: SegmentWriter, new: Mapping[Document, list[Entry]]
-    ) -> list[Segment]:
+    ) -> list[DatedSegment]:
         """Write segments with these messages: one, unless they have very many words."""
         ordered = sorted(new, reverse=True)
-        segments: list[Segment] = []
+        segments: list[DatedSegment] = []
         documents: list[Document] = []
         postings: Postings = defaultdict(bytearray)
-        run_in_thread = self._environment.run_in_thread
+        run_in_thread = self.environment.run_in_thread
         batches = in_batches(ordered, lambda each: new[each][0].size)
-        async for batch in paced(self._environment, batches):
+        async for batch in paced(self.environment, batches):
             messages = await gather(self.read(id_) for _, id_ in batch)
             terms = map(_terms, batch, map(new.__getitem__, batch), messages)
             await run_in_thread(add_terms, postings, len(documents), terms)
             documents += batch
             if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
-                segment = Segment(
-                    new_segment_id(self._environment), len(documents), HAS_MORE in postings
-                )
-                await writer.add(encode_documents(segment.id, documents))
-                await writer.add(await run_in_thread(encode_terms, segment.id, postings))
+                id_ = new_segment_id(self.environment)
+                segment = DatedSegment(id_, len(documents), HAS_MORE in postings, documents[0][0])
+                await writer.add(encode_documents(id_, documents))
+                await writer.add(await run_in_thread(_encode, segment, postings))
                 segments.append(segment)
                 documents, postings = [], defaultdict(bytearray)
         return segments
@@ -284,6 +292,8 @@ class MailIndex:
         """
         known = await self.snapshot()
         await store_listings(self._mailbox, known.folders)
+        if has_large_folder(known.folders):
+            await store_ids(self._mailbox)
         for step in range(_SEGMENTS_PER_UPDATE):
             has_more = await self.add_new(_NEW_PER_SEGMENT, None if step else known)
             version, state = await self._merge_small()
@@ -302,6 +312,7 @@ class MailIndex:
     @retry_on_conflict
     async def purge(self) -> None:
         """Rewrite each segment that has a deleted message."""
+        await store_ids(self._mailbox)
         _, state = await self.read_state()
         await self._merger.purge(state.segments, self._existing, self._replace)
         version, state = await self.read_state()
@@ -318,6 +329,8 @@ class MailIndex:
             await self._merge_small()
         await delete_listings(self._mailbox)
         await store_listings(self._mailbox)
+        await delete_ids(self._mailbox)
+        await store_ids(self._mailbox)
         _, state = await self.read_state()
         return sum(each.documents for each in state.segments)
 
@@ -336,7 +349,7 @@ class MailIndex:
     async def _existing(self, ids: Iterable[str]) -> set[str]:
         """Return those of the messages that are in the mailbox."""
         existing: set[str] = set()
-        for part in chunks(await paced_sorted(self._environment, ids), 2 * SINGLE_LOOKUPS):
+        for part in chunks(await paced_sorted(self.environment, ids), 2 * SINGLE_LOOKUPS):
             existing.update(await find_places(self._mailbox, set(part)))
             # Look up the others one by one, because a scan can miss messages that were just moved.
             for missing in chunks(set(part) - existing, SINGLE_LOOKUPS):
@@ -350,7 +363,8 @@ class MailIndex:
         others = [each for each in state.segments if each not in old]
         if len(others) + len(old) != len(state.segments):
             return False
-        new = [merged.segment] if merged.documents else []
+        id_, count, has_more = msgspec.structs.astuple(merged.segment)
+        new = [DatedSegment(id_, count, has_more, merged.documents[0][0])] if count else []
         await merged.writer.publish(
             *_put_state(version, IndexState([*others, *new], state.folders))
         )
@@ -400,6 +414,14 @@ def _terms(document: Document, copies: Sequence[Entry], message: bytes) -> set[s
     first = path_terms(copies[0]) if document[0] == ONLY_PATH else terms_of(copies[0], message)
     first.update(*map(path_terms, copies[1:]))
     return first
+
+
+def _encode(segment: Segment, postings: Postings) -> list[SegmentCell]:
+    cells, filters = encode_terms(segment.id, postings), FilterEncoder(segment)
+    if not filters.is_wanted:
+        return cells
+    filters.add(cells)
+    return cells + filters.cells()
 
 
 def _progress(state: IndexState, status: FolderStatus) -> Progress:

@@ -7,27 +7,37 @@ folders and flags, then their entries, and only if necessary their texts.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from contextlib import aclosing, suppress
 from functools import partial
-from itertools import chain
+from itertools import chain, takewhile
 from math import isqrt
 from typing import Final
 
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import (
-    DOCUMENTS_PER_CELL,
     Document,
     Segment,
     TermRange,
-    decode_terms,
+    decode_numbers,
+    encoded_terms,
     only,
 )
 from penncloud.services.formats.folding import fold
@@ -56,7 +66,13 @@ from penncloud.services.mail.search.conditions import (
     simple_conditions,
     with_labels,
 )
-from penncloud.services.mail.search.index import MailIndex, Snapshot, document_of, in_batches
+from penncloud.services.mail.search.index import (
+    DatedSegment,
+    MailIndex,
+    Snapshot,
+    document_of,
+    in_batches,
+)
 from penncloud.services.mail.search.places import find_places
 from penncloud.services.mail.search.query import Query
 from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH
@@ -68,6 +84,11 @@ _FEW: Final = 500
 
 # Sorted UIDs of a folder by state.
 _FolderFlags = Mapping[str, Sequence[int]]
+# The newest segments with about so many messages are read first, and so many bytes of a segment's numbers
+# are decoded first. Each further step is so many times as large.
+_FIRST_DOCUMENTS: Final = 1000
+_FIRST_NUMBER_BYTES: Final = 2000
+_GROWTH: Final = 8
 _MAX_BATCH: Final = 3200
 # So few candidates and entries are examined sooner than a thread could begin.
 _MAX_DIRECT: Final = 12
@@ -156,7 +177,7 @@ class MailSearch:
     # -- the index -------------------------------------------------------------------------------
 
     async def _look_up(self, segments: Sequence[Segment], condition: Condition) -> list[_Matches]:
-        """Return the messages in each segment that may match."""
+        """Return the first messages in each segment that may match."""
         lookups = {
             each: lookup_of(each)
             for each, _ in simple_conditions(condition)
@@ -169,11 +190,11 @@ class MailSearch:
             self._index.segments.read_ranges(each, with_more if each.has_more else ranges)
             for each in segments
         )
-        matches = map(partial(_match, condition, lookups), segments, blocks)
-        return await self._environment.run_in_thread(lambda: list(matches)) if segments else []
+        matches = map(partial(_first_matches, condition, lookups), segments, blocks)
+        return await self._environment.run_in_thread(lambda: list(matches))
 
     async def _newest_first(
-        self, segments: Sequence[Segment], page: _Page
+        self, segments: Sequence[DatedSegment], page: _Page
     ) -> AsyncGenerator[_Candidate, None]:
         """Yield the messages that may match."""
         condition, pace = page.condition, Pace(self._environment)
@@ -185,11 +206,18 @@ class MailSearch:
             for document in sorted(few.values(), reverse=True):
                 yield _Candidate(document, 0, {})
             return
-        matches = await self._look_up(segments, condition)
-        streams = [self._candidates(each) for each in matches if each.numbers]
-        newest = dict(zip(streams, await gather(map(_first, streams)), strict=True))
-        while newest:
+        waiting = sorted(segments, key=lambda each: each.newest)
+        newest: dict[AsyncIterator[_Candidate], _Candidate] = {}
+        documents = _FIRST_DOCUMENTS
+        while waiting or newest:
             await pace.step()
+            if waiting and all(each.document[0] <= waiting[-1].newest for each in newest.values()):
+                matches = await self._look_up(_take_last(waiting, documents), condition)
+                documents = _GROWTH * max(documents, matches[0].segment.documents)
+                streams = [self._candidates(each) for each in matches]
+                firsts = zip(streams, await gather(map(next_or_none, streams)), strict=True)
+                newest.update((stream, first) for stream, first in firsts if first)
+                continue
             stream = max(newest, key=lambda each: newest[each].document)
             date, id_ = newest[stream].document
             if date != ONLY_PATH and (few is None or id_ in few):
@@ -200,13 +228,13 @@ class MailSearch:
                 del newest[stream]
 
     async def _candidates(self, matches: _Matches) -> AsyncIterator[_Candidate]:
-        start = -1
-        documents: Sequence[Document] = ()
-        for number in matches.numbers:
-            if number - number % DOCUMENTS_PER_CELL != start:
-                start = number - number % DOCUMENTS_PER_CELL
-                documents = await self._index.segments.documents(matches.segment, start)
-            yield _Candidate(documents[number - start], number, matches.hits)
+        while True:
+            found = self._index.segments.documents(matches.segment, matches.numbers)
+            async for number, document in found:
+                yield _Candidate(document, number, matches.hits)
+            if matches.find_more is None:
+                return
+            matches = await self._environment.run_in_thread(matches.find_more)
 
     # -- the mailbox -----------------------------------------------------------------------------
 
@@ -283,6 +311,7 @@ class _Matches:
     segment: Segment
     numbers: Sequence[int]
     hits: Mapping[Indexed, Hits]
+    find_more: Callable[[], _Matches] | None  # if older messages are left
 
 
 @define
@@ -348,15 +377,41 @@ class _Page:
         return self.read_messages >= _MAX_READ_MESSAGES or self.read_bytes >= _MAX_READ_BYTES
 
 
-def _match(
+def _take_last(segments: list[DatedSegment], documents: int) -> list[Segment]:
+    """Remove and return the last segment, and further ones up to a number of documents."""
+    taken: list[Segment] = [segments.pop()]
+    while segments and sum(each.documents for each in (*taken, segments[-1])) <= documents:
+        taken.append(segments.pop())
+    return taken
+
+
+def _first_matches(
     condition: Condition,
     lookups: Mapping[Indexed, Lookup],
     segment: Segment,
     blocks: Mapping[TermRange, list[bytes]],
 ) -> _Matches:
-    numbers = {
-        terms: set(chain.from_iterable(found for _, found in decode_terms(each, terms)))
+    encoded = {
+        terms: [bytes(value) for _, value in encoded_terms(each, terms)]
         for terms, each in blocks.items()
+    }
+    size = sum(map(len, chain(*encoded.values())))
+    stop = 1 + segment.documents * _FIRST_NUMBER_BYTES // max(1, size)
+    return _match(condition, lookups, segment, encoded, range(max(stop, _FIRST_DOCUMENTS)))
+
+
+def _match(
+    condition: Condition,
+    lookups: Mapping[Indexed, Lookup],
+    segment: Segment,
+    encoded: Mapping[TermRange, list[bytes]],
+    part: range,
+) -> _Matches:
+    """Return the matches among a part of a segment's numbers."""
+    stop = min(part.stop, segment.documents)
+    numbers = {
+        terms: set(chain.from_iterable(takewhile(stop.__gt__, decode_numbers(x)) for x in values))
+        for terms, values in encoded.items()
     }
     hits = {}
     for each, lookup in lookups.items():
@@ -364,10 +419,12 @@ def _match(
         found = set.intersection(*groups)
         incomplete = numbers.get(only(HAS_MORE), set()) if isinstance(each, Contains) else set()
         hits[each] = Hits(found if lookup.is_exact else set(), found | incomplete)
-    everything = Everything(segment.documents)
+    everything = Everything(stop)
     possible = combine(condition, hits, everything).possible
-    ordered = range(segment.documents) if possible is everything else sorted(possible)
-    return _Matches(segment, ordered, hits)
+    ordered: Sequence[int] = range(stop) if possible is everything else sorted(possible)
+    more = partial(_match, condition, lookups, segment, encoded, range(stop, _GROWTH * stop))
+    new = ordered[bisect_left(ordered, part.start) :]
+    return _Matches(segment, new, hits, more if stop < segment.documents else None)
 
 
 def _by_id(entries: Iterable[Entry]) -> dict[str, Document]:
@@ -393,10 +450,6 @@ def _add_texts(
             facts.texts = texts
         each.decide(condition)
         each.copies = {}  # frees the texts
-
-
-async def _first(stream: AsyncIterator[_Candidate]) -> _Candidate:
-    return await anext(stream)
 
 
 def _select(

@@ -6,6 +6,7 @@ shorter than the messages, and only the blocks with such a word are read.
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from itertools import chain
@@ -13,7 +14,7 @@ from typing import Final, NamedTuple
 
 from attrs import frozen
 
-from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.text_index.segments import (
     Segment,
@@ -29,8 +30,11 @@ from penncloud.services.mail.search.terms import HAS_MORE
 
 # Words of one text that are looked up. Reading the messages tells the rest.
 _MAX_WORDS: Final = 8
+_IDS_PER_STEP: Final = 5000
 # Checking one message takes about as long as decoding this many bytes of numbers.
 _BYTES_PER_CHECK: Final = 2000
+# Part of an address, which is also in the index as a whole.
+_ADDRESS: Final = re.compile(r"[\w.+-]*@\w[\w.-]*")
 
 
 class Text(NamedTuple):
@@ -70,16 +74,22 @@ class IndexedMessages:
 
 @retry_on_conflict
 async def find_texts(
-    index: MailIndex, environment: Environment, folder_id: str, texts: Sequence[Text]
+    index: MailIndex,
+    folder_id: str,
+    texts: Sequence[Text],
+    required: Collection[Text] = (),
 ) -> IndexedMessages | None:
-    """Look up texts in the index. Return None if it cannot tell anything about the folder."""
+    """Look up texts in the index. Return None if it cannot tell anything about the folder.
+
+    A message that lacks one of the `required` texts counts as lacking all of these.
+    """
     _, state = await index.read_state()
     progress = await index.progress(state, folder_id)
     words = {each: _parts(each.text) for each in texts if each.text.strip()}
     if progress.first > progress.last or not words:
         return None
     matches = {text: Matches(set(), set()) for text in words}
-    await gather(_find(index, environment, each, words, matches) for each in state.segments)
+    await gather(_find(index, each, words, required, matches) for each in state.segments)
     await index.check_not_merged(state)
     return IndexedMessages(progress.first, progress.last, matches)
 
@@ -87,38 +97,44 @@ async def find_texts(
 def _parts(text: str) -> list[str]:
     """Return strings that are in the terms of each message with this text."""
     parts = dict.fromkeys(word[:MAX_PART_CHARS] for word in searched_words(text))
+    if _ADDRESS.fullmatch(text):  # All addresses have these signs.
+        parts = {each: None for each in parts if each not in ("@", ".")}
     return sorted(parts, key=len, reverse=True)[:_MAX_WORDS]
 
 
 async def _find(
     index: MailIndex,
-    environment: Environment,
     segment: Segment,
     words: Mapping[Text, list[str]],
+    required: Collection[Text],
     matches: Mapping[Text, Matches],
 ) -> None:
     """Add the messages of a segment to `matches`."""
+    environment = index.environment
     by_field: dict[str, set[str]] = defaultdict(set)
     for text, parts in words.items():
         for field in text.fields:
-            by_field[field].update(parts)
+            by_field[field].update(parts, [text.text] if _ADDRESS.fullmatch(text.text) else [])
     searched = {beginning_with(f"{field}:"): parts for field, parts in by_field.items()}
     if segment.has_more:
         searched[only(HAS_MORE)] = {HAS_MORE}
-    blocks = await index.segments.read_with_words(segment, searched)
+    blocks = await index.segments.read_containing(segment, searched)
     if not blocks:
         return
-    numbers = await environment.run_in_thread(_find_numbers, blocks, by_field, words)
-    ids = await index.segments.ids(segment, set[int]().union(*chain(*numbers.values())))
-    for text, (certain, possible) in numbers.items():
-        matches[text].certain.update(map(ids.__getitem__, certain))
-        matches[text].possible.update(map(ids.__getitem__, possible))
+    numbers = await environment.run_in_thread(_find_numbers, blocks, by_field, words, required)
+    targets = chain(*((matches[text].certain, matches[text].possible) for text in words))
+    for target, ids in zip(targets, await index.segments.ids(segment, numbers), strict=True):
+        async for part in paced(environment, chunks(ids, _IDS_PER_STEP)):
+            target.update(part)
 
 
 def _find_numbers(
-    blocks: Iterable[bytes], by_field: Mapping[str, Set[str]], words: Mapping[Text, Collection[str]]
-) -> dict[Text, tuple[set[int], set[int]]]:
-    """Return the numbers of the messages that contain each text, and of others that may."""
+    blocks: Iterable[bytes],
+    by_field: Mapping[str, Set[str]],
+    words: Mapping[Text, Collection[str]],
+    required: Collection[Text],
+) -> list[list[int]]:
+    """Return two lists for each text: the numbers of the messages that contain it, and of others that may."""
     searched = set[str]().union(*by_field.values())
     found: dict[tuple[str, str], list[bytes]] = defaultdict(list)  # by field and word
     incomplete: set[int] = set()
@@ -131,15 +147,20 @@ def _find_numbers(
                 field, _, value = term.partition(":")
                 if word in value and word in by_field.get(field, ()):
                     found[field, word].append(bytes(terms[term]))
-    numbers = {}
+    certain, possible = {}, {}
     for text, parts in words.items():
-        matching = _with_all(
-            [each for field in text.fields for each in found[field, word]] for word in parts
+        whole, *others = (
+            [each for field in text.fields for each in found[field, word]]
+            for word in (text.text, *parts)
         )
         # With several words, their order and the characters between them matter.
-        certain = matching if text.text in parts else set()
-        numbers[text] = certain, (matching | incomplete) - certain
-    return numbers
+        certain[text] = _numbers(whole)
+        possible[text] = incomplete | (certain[text] if text.text in parts else _with_all(others))
+    if len(together := [each for each in required if each in words]) > 1:
+        with_all = set.intersection(*(possible[each] for each in together))
+        for text in together:
+            certain[text], possible[text] = certain[text] & with_all, with_all
+    return [sorted(x) for text in words for x in (certain[text], possible[text] - certain[text])]
 
 
 def _with_all(words: Iterable[Sequence[bytes]]) -> set[int]:

@@ -67,7 +67,8 @@ def id_term(entry: Entry) -> str:
 
 def path_terms(entry: Entry) -> set[str]:
     """Return the terms in which copies of a message can differ."""
-    portions = indexed_words(" ".join(header_lines(added_headers(entry))))
+    lines = () if entry.return_path is None else header_lines(added_headers(entry))
+    portions = indexed_words(" ".join(lines))
     found = {id_term(entry), *(f"path:{word}" for words in portions for word in words)}
     for words in indexed_words(fold(entry.delivered_to)):
         found.update(f"delivered:{word}" for word in words)

@@ -21,7 +21,7 @@ ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
 
 # Parts of a long field that are within the limits of `decode_text`.
 _VALUE_PART: Final = re.compile(rb"(?s).{1,8000}\Z|.{1,8000},\s|.{1,8000}\s|.{1,30000}")
-_NOT_PLAIN: Final = re.compile(rb"[^ -~\t\r\n]|=\?")
+_PLAIN: Final = bytes(range(ord(" "), ord("~") + 1)) + b"\t\r\n"
 # Signatures, keys and the data of spam filters would be most of the index, and contain any short word.
 _ENCODED_FIELD: Final = re.compile(
     r"(?:.*-)?(?:signature|seal)|autocrypt.*|face|x-(?:gm|ymail|microsoft-antispam|ms-exchange-antispam)-.*"
@@ -83,7 +83,7 @@ def listed_headers(entry: Entry) -> Headers | None:
 
 def is_not_listed(entry: Entry, text: str) -> bool:
     """Return true only if none of the `LISTED_FIELDS` has a folded text. This is faster than parsing them."""
-    if not entry.fields or _NOT_PLAIN.search(entry.fields.encode()):
+    if not entry.fields or not _is_plain(entry.fields.encode()):
         return False
     fields = entry.fields.lower()
     return not all(word in fields for word in text.split())
@@ -121,8 +121,12 @@ def is_indexed_whole(name: str) -> bool:
     return name not in ("return-path", "x-junk-reason") and not _ENCODED_FIELD.fullmatch(name)
 
 
+def _is_plain(value: bytes) -> bool:
+    return not value.translate(None, _PLAIN) and value.find(b"=?") < 0
+
+
 def _decode(value: bytes, charset: str) -> str:
-    if not _NOT_PLAIN.search(value):
+    if _is_plain(value):
         return b" ".join(value.lower().split()).decode()  # Most fields, and much faster.
     parts = _VALUE_PART.findall(value.replace(b"\r\n", b""))
     return fold(" ".join(decode_text(each, charset) for each in parts))
