@@ -10,6 +10,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.conversations.members import thread_around
 from penncloud.services.mail.junk.training import TrainingRequests
+from penncloud.services.mail.mailbox import listings
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN
 from penncloud.services.mail.mailbox.folders import BadFolder, FolderExists, NoSuchFolder
@@ -48,6 +49,24 @@ class MailboxTests(TestCase):
         new_entry = NewEntry(token, writer.message_id, summary, "x@y", reference=reference, **more)
         await self.box.additions.add(folder, new_entry)
         return writer.message_id
+
+    async def test_marks_of_imported_messages_are_read_without_scans(self) -> None:
+        entries = [NewEntry(f"{x}/inbox", x, summarize(b"", 0)) for x in "abc"]
+        await self.box.additions.add_imported("inbox", entries[:1])
+        reads = self.world.table.record(READS)
+        self.assertEqual(await self.box.additions.add_imported("inbox", entries), {"b", "c"})
+        self.assertTrue(await self.box.additions.was_imported("b/inbox"))
+        self.assertEqual([each.kind for each in reads], ["get_many", "get"])
+
+    async def test_a_large_stored_listing_is_decoded_once(self) -> None:
+        self.patch(listings, "_THREAD_BYTES", 0)
+        for count in (1, 2):
+            await self.deliver(str(count))
+            await listings.store_listings(self.box)
+            folders = await self.box.folders()
+            one, other = [await listings.read_listings(self.box, folders) for _ in range(2)]
+            self.assertIs(one["inbox"].uids, other["inbox"].uids)
+            self.assertEqual(len(one["inbox"].uids), count)
 
     async def subjects(self, folder: str = "inbox") -> list[str]:
         return [each.entry.subject for each in (await self.box.page(folder))[0]]

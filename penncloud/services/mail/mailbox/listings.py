@@ -47,6 +47,7 @@ from penncloud.store.table import PutCell
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
+_DECODED_BYTES: Final = 8 * 1024 * 1024
 # Memory for an array and its name, without the UIDs.
 _ARRAY_BYTES: Final = 400
 # If the log has more cells since a kept listing, the stored one is probably newer.
@@ -118,10 +119,6 @@ class _Checked(msgspec.Struct, frozen=True):
     folders: dict[str, tuple[int, int]] = {}
 
 
-def _encode_stored(stored: _Stored | None) -> bytes:
-    return zstandard.compress(msgspec.msgpack.encode(stored))
-
-
 def _decode_stored(value: bytes) -> _Stored | None:
     try:
         return msgspec.msgpack.decode(zstandard.decompress(value), type=_Stored)
@@ -143,10 +140,13 @@ _CHECKED: Final = INDEX_ROWS.column(
 )
 _LISTINGS: Final = INDEX_ROWS.columns(
     "listing/FOLDER",
-    Codec("MessagePack, compressed", _encode_stored, _decode_stored),
+    Codec[bytes]("MessagePack, compressed", bytes, bytes),
     "the UIDs, flags and total size of a folder's messages",
 )
 _BOTH: Final = WHOLE_ROW.starting_with("listing")
+# Stored listings by owner, folder and `Folder.created`, with their cells as versions. An upkeep needs each
+# three times, so this saves a third of its work on the listings and views of 200,000 messages.
+_decoded: Final[Cache[tuple[str, str, int], Listing]] = Cache("stored_listings", _DECODED_BYTES)
 
 
 class Listings:
@@ -158,7 +158,7 @@ class Listings:
 
     async def read(self, mailbox: Mailbox[Read], status: FolderStatus) -> Listing:
         """Return the listing of a folder, with all changes that were made before this call."""
-        key = mailbox.name, status.folder.id, status.folder.created
+        key = _key(mailbox, status)
         listing = self._kept.get(key)
         modseq = await _modseq(mailbox, status)
         if listing is not None:
@@ -182,7 +182,7 @@ async def read_listings(
     found = {}
     async for status in paced(mailbox.environment, statuses):
         stored = loaded[_LISTINGS[status.folder.id]].value if status.messages else None
-        listing = _listing(stored, status, checked)
+        listing = _listing(mailbox, stored, status, checked)
         if status.messages and listing.modseq != status.modseq:
             modseq = await _modseq(mailbox, status)
             listing = await _update_or_read(mailbox, status, listing, modseq)
@@ -218,6 +218,7 @@ async def store_listings(mailbox: Mailbox[Read], known: Sequence[FolderStatus] =
             if held:
                 await row.mutate(held)
             held = [put]
+            _keep_decoded(_key(mailbox, status), listing, put.value)
     await row.mutate([*held, _CHECKED.put(_Checked(version, new))])
 
 
@@ -227,7 +228,7 @@ async def delete_listings(mailbox: Mailbox[Read]) -> None:
 
 async def _from_stored(mailbox: Mailbox[Read], status: FolderStatus, modseq: int) -> Listing:
     stored, checked = await mailbox.row.index.read_many((_LISTINGS[status.folder.id], _CHECKED))
-    known = _listing(stored.value, status, checked.value_or(_Checked()))
+    known = _listing(mailbox, stored.value, status, checked.value_or(_Checked()))
     return await _update_or_read(mailbox, status, known, modseq)
 
 
@@ -243,16 +244,38 @@ def _put(listing: Listing, status: FolderStatus) -> PutCell:
         to_bytes(listing.unread),
         {flag: to_bytes(uids) for flag, uids in listing.by_flag.items()},
     )
-    return _LISTINGS[status.folder.id].put(stored)
+    return _LISTINGS[status.folder.id].put(zstandard.compress(msgspec.msgpack.encode(stored)))
 
 
-def _listing(stored: _Stored | None, status: FolderStatus, checked: _Checked) -> Listing:
+def _key(mailbox: Mailbox[Read], status: FolderStatus) -> tuple[str, str, int]:
+    return mailbox.name, status.folder.id, status.folder.created
+
+
+def _keep_decoded(key: tuple[str, str, int], listing: Listing, value: bytes) -> None:
+    if (size_bytes := listing.memory_bytes) >= _THREAD_BYTES:
+        _decoded.put(key, listing, value, size_bytes=size_bytes + len(value))
+
+
+def _listing(
+    mailbox: Mailbox[Read], value: bytes | None, status: FolderStatus, checked: _Checked
+) -> Listing:
     """Return a stored listing, or an empty one if there is none for this folder."""
-    if stored is None or stored.created != status.folder.created:
+    if value is None:
         return Listing()
-    is_checked = checked.folders.get(status.folder.id) == (stored.created, stored.modseq)
+    key, folder = _key(mailbox, status), status.folder
+    if (listing := _decoded.get(key, value)) is None:
+        stored = _decode_stored(value)
+        if stored is None or stored.created != folder.created:
+            return Listing()
+        listing = _unpacked(stored)
+        _keep_decoded(key, listing, value)
+    is_checked = checked.folders.get(folder.id) == (folder.created, listing.modseq)
+    return evolve(listing, version=max(listing.version, checked.version if is_checked else 0))
+
+
+def _unpacked(stored: _Stored) -> Listing:
     return Listing(
-        max(stored.version, checked.version if is_checked else 0),
+        stored.version,
         stored.modseq,
         stored.newest_modseq,
         stored.last_uid,
