@@ -27,8 +27,10 @@ async def subtasks_of(task: Task) -> list[Task]:
     view, found, parents = task.view, {task.item.uid: task}, [task.item.uid]
     # The index lacks the subtasks that version 0.5 has stored, but the list has those that are open.
     listed: dict[str, list[Item]] = {}
-    async for item in paced(view.environment, await view.tasks(MAX_LISTED_TASKS, are_done=False)):
-        listed.setdefault(parent_of(item.content), []).append(item)
+    if not view.collection.has_parent_index:
+        tasks = await view.tasks(MAX_LISTED_TASKS, are_done=False)
+        async for item in paced(view.environment, tasks):
+            listed.setdefault(parent_of(item.content), []).append(item)
     while parents and (room := MAX_SUBTASKS + 1 - len(found)):
         names = await gather_limited(8, (child_names(view.stored(), x, room) for x in parents))
         items = [item for uid in parents for item in listed.get(uid, ())]

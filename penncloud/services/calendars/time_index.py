@@ -158,7 +158,9 @@ def has_task_index(collection: Collection) -> bool:
 
 def marked_if_empty(collection: Collection) -> Collection:
     """Return a collection for a write. The index of one without objects is complete."""
-    return collection if collection.count else replace(collection, index_level=COMPLETE)
+    if collection.count:
+        return collection
+    return replace(collection, index_level=COMPLETE, has_parent_index=True)
 
 
 async def first_tasks(contents: Contents, limit: int, *, are_done: bool) -> list[str]:

@@ -74,6 +74,8 @@ class Collection(msgspec.Struct, frozen=True, omit_defaults=True):
     # How complete the feature's index is. Version 0.4 drops this field with each write, which tells that
     # the object may lack later kinds of entries.
     index_level: int = 0
+    # The index has all subtasks by their parents. Version 0.5 drops this field in the same way.
+    has_parent_index: bool = False
     # Not stored:
     owner: str = ""
     name: str = ""

@@ -8,7 +8,9 @@ from functools import partial
 from msgspec.structs import replace
 
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.time_index import index_entries
+from penncloud.services.calendars.subtasks import subtasks_of
+from penncloud.services.calendars.tasks import Task
+from penncloud.services.calendars.time_index import index_entries, task_key
 from penncloud.services.collections.collections import Put
 from tests.harness.costs import CostCase, count_reads
 from tests.services.calendars.case import component, event, ics
@@ -117,6 +119,30 @@ class ListTests(TaskCase):
             self.assertEqual((await self.listed(browser=grace))[1:], seen)
             self.assertEqual((await self.tick(browser=grace, key="ada~default")).status, status)
         self.assertEqual(await self.listed(), ["No due date", "secret"])
+
+    async def subtasks(self):
+        view = await self.cloud.calendars.open("ada")
+        return [x.item.uid for x in await subtasks_of(Task.of(view, await view.find("one")))]
+
+    async def test_subtasks_are_found_without_reading_other_tasks(self):
+        await self.task()
+        await self.task("RELATED-TO:one", name="child")
+        reads, costs = count_reads(self.cloud.table, b"calendars/"), []
+        for name in ("a", "b"):
+            await self.task(name=name)
+            reads.clear()
+            self.assertEqual(await self.subtasks(), ["child"])
+            costs.append(reads["cells"])
+        self.assertEqual(*costs)
+
+    async def test_subtasks_of_version_0_5_are_found(self):
+        await self.task()
+        collections = self.cloud.calendars.collections
+        old = event("RELATED-TO:one", kind="VTODO", uid="old")
+        collection = replace(await collections.get("ada", "default"), has_parent_index=False)
+        await collections.change(collection, [Put("old", "old", old.data, {task_key(old): b""})])
+        await self.task(name="later")
+        self.assertEqual(await self.subtasks(), ["old"])
 
     async def test_tasks_that_the_previous_release_writes_are_listed_before_and_after_the_job(self):
         await self.task(name="new")
