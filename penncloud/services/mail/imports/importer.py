@@ -36,8 +36,8 @@ from penncloud.services.mail.mailbox.additions import MAX_IMPORTED, NewEntry
 from penncloud.services.mail.mailbox.folders import BadFolder, same_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
-from penncloud.services.mail.message.headers import parse_date, parse_headers
-from penncloud.services.mail.message.summary import summarize
+from penncloud.services.mail.message.headers import parse_date
+from penncloud.services.mail.message.summary import Summary, summarize
 from penncloud.services.mail.storage.bodies import BodyWriter
 
 # Batches whose messages are stored at the same time.
@@ -238,7 +238,7 @@ class Importer:
 
     async def _write(self, target: str, message: SourceMessage) -> _Stored:
         content = message.content
-        head = content.head()
+        summary = summarize(content.head(), content.size)
         writer = await self._bodies.open()
         for piece in content.pieces():
             await writer.write(piece)
@@ -247,9 +247,9 @@ class Importer:
             token=_token(message.digest or content.digest, target),
             id=writer.message_id,
             # The other system has checked the sender.
-            summary=evolve(summarize(head, content.size), is_external=False),
+            summary=evolve(summary, is_external=False),
             flags=message.flags,
-            date=_date(message, head),
+            date=_date(message, summary),
         )
         return _Stored(writer, new_entry)
 
@@ -308,12 +308,14 @@ def _token(content_digest: str, target: str | None) -> str:
     return f"{content_digest}/{folder}"
 
 
-def _date(message: SourceMessage, head: bytes) -> float | None:
+def _date(message: SourceMessage, summary: Summary) -> float | None:
     """Return the first possible date of the source, the field Date and the last delivery."""
-    headers = parse_headers(head)[0]
-    received = headers.text("received").rpartition(";")[2]
-    dates = (message.date, parse_date(headers.text("date")), parse_date(received))
-    return next((each for each in dates if each is not None and 0 < each < _LAST_DATE_S), None)
+
+    def dates() -> Iterator[float | None]:
+        yield from (message.date, summary.sent)
+        yield parse_date(summary.headers.text("received").rpartition(";")[2])
+
+    return next((each for each in dates() if each is not None and 0 < each < _LAST_DATE_S), None)
 
 
 def _next_batch(messages: Iterator[SourceMessage]) -> list[SourceMessage]:
