@@ -74,7 +74,7 @@ def in_child(work: Callable[[], object]) -> None:
         raise SystemExit(child.exitcode)
 
 
-def _with_cloud(cluster: RunningCluster, command: Callable[[Cloud], Awaitable[int]]) -> None:
+def call_with_cloud(cluster: RunningCluster, command: Callable[[Cloud], Awaitable[int]]) -> None:
     in_child(partial(_run_command, cluster.layout.root, command))
 
 
@@ -91,7 +91,7 @@ def seed(setup: str, directory: Path, cells: Path) -> None:
         shutil.rmtree(running, ignore_errors=True)
         running.mkdir(parents=True)
         with start(setup, running) as servers:
-            _with_cloud(servers.cluster, partial(_load, cells))
+            call_with_cloud(servers.cluster, partial(_load, cells))
         loaded.touch()
     with start(setup, running) as servers:
         _wait_until_settled(servers.cluster)
@@ -112,7 +112,7 @@ async def _load(cells: Path, cloud: Cloud) -> int:
 
 def run_requested_jobs(servers: Servers) -> None:
     """Let the frontends run the jobs for the users' changes now instead of in minutes, and wait for them."""
-    _with_cloud(servers.cluster, _run_requested_jobs)
+    call_with_cloud(servers.cluster, _run_requested_jobs)
 
 
 async def _run_requested_jobs(cloud: Cloud) -> int:
@@ -148,7 +148,7 @@ def start(
 ) -> Iterator[Servers]:
     """Run a cloud. `settings` are further options of `penncloud up`."""
     with ExitStack() as stack:
-        options = [f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(_name_server())}"]
+        options = [f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(name_server())}"]
         pids = {}
         if setup == "single":
             options.append("--single")
@@ -190,7 +190,7 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
 
 
 @contextmanager
-def _name_server() -> Iterator[int]:
+def name_server() -> Iterator[int]:
     """Yield the port of a DNS server that knows no names, so that checks of senders stay on this machine."""
 
     def serve() -> None:
