@@ -157,4 +157,5 @@ class TabletLifecycle:
                 await transfer.finish(self._remove)
         else:
             await transfer.finish(lambda _tablet: None)
+        self._compactor.check()
         return self._describe(self._store.tablets[tablet], [])

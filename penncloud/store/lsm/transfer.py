@@ -12,14 +12,24 @@ Offsets count the bytes of all pieces. The sender can start at any piece, so an 
 continues.
 
 The receiver builds tables of its own. The manifest lists finished tables (`IncomingTablet`), with the number
-of bytes that they represent. After a restart, the transfer continues there.
+of bytes that they represent. After a restart, the transfer continues there. Each table takes two thirds of
+the remaining data: tables of equal size would have to be merged at once.
+
+A receiver with an old copy gets only `changes`:
+
+    header      also has the tablet and the version of the old copy
+    meta        as above
+    changes     one `Changes` in each piece, as msgpack
+
+These pieces depend on the sender's files, so each one is requested by its first key. They become one table
+above those of the old copy, which is unchanged until the end. After a restart, they are sent again.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -31,31 +41,38 @@ from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.block import (
     RawCell,
     decode_cells,
+    is_tombstone,
     reference_of,
-    value_bytes_of,
-    value_of,
-    with_reference,
+    references_in,
+    version_of,
     with_value,
 )
+from penncloud.store.lsm.bloom import probe_of
+from penncloud.store.lsm.changes import Changes, find_updates, fingerprint, newer_tables
 from penncloud.store.lsm.entry import size_of
-from penncloud.store.lsm.errors import StoreDamaged
+from penncloud.store.lsm.errors import Overloaded, StoreDamaged
 from penncloud.store.lsm.keys import hash_key
 from penncloud.store.lsm.manifest import IncomingTablet, Manifest, TableRef, TabletState
+from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.merge_job import surviving
-from penncloud.store.lsm.store import Store, build_table, meta_path, read_blob, reference
+from penncloud.store.lsm.received_table import ReceivedTable
+from penncloud.store.lsm.store import Store, meta_path, read_blob, reference
 from penncloud.store.lsm.table import Table
 
 PIECE_BYTES: Final = 256 * 1024
-# A table of the receiver is finished when its cells, or its large values, have this size.
+# The smallest table of the receiver, with its large values, that is finished before the end.
 _TABLE_BYTES: Final = 8 * 1024 * 1024
-_TABLE_VALUE_BYTES: Final = 64 * 1024 * 1024
+# Cells that are read for one piece of changes.
+_COMPARED_CELLS: Final = 20_000
 _HEADER: Final = Struct("<7Q")
+_BASE: Final = Struct("<2Q")
 _END_MARK: Final = b"\0\0"
 _END_BYTES: Final = 10
 # Known offsets of pieces. Others are found by reading the cells after the nearest one.
 _MAX_OFFSETS: Final = 1000
-# Cells that are read in one turn of the reactor, and that are given to the table writer together.
+# Cells that are read in one turn of the reactor. A block counts as at least `_BLOCK_CELLS`.
 _RUN: Final = 500
+_BLOCK_CELLS: Final = 16
 
 
 class Header(NamedTuple):
@@ -71,8 +88,40 @@ class Header(NamedTuple):
 
 
 class Piece(msgspec.Struct, frozen=True):
+    """`next_key` requests the next piece of changes."""
+
     data: bytes
     is_last: bool
+    next_key: bytes = b""
+
+
+class ChangesWanted(NamedTuple):
+    """Requests the changes from `key` on, for a copy of `tablet` at `version`.
+
+    `shared` is the version of a checkpoint that the sender has made of its present copy, at most `version`,
+    or 0. It is None unless the receiver's entries are known to be the sender's.
+    """
+
+    tablet: int
+    version: int
+    shared: int | None
+    key: bytes
+
+
+class _Turns:
+    """Divides reading into turns of the reactor. A `Pacer` would halve the speed of a repair."""
+
+    def __init__(self, store: Store, check_open: Callable[[], None]) -> None:
+        self._clock = store.clock
+        self._check_open = check_open
+        self._cells = 0
+
+    async def after_block(self, cells: int = 0) -> None:
+        self._cells += max(cells, _BLOCK_CELLS)
+        if self._cells >= _RUN:
+            self._cells = 0
+            await deferLater(self._clock, 0)
+            self._check_open()
 
 
 class _PieceStart(NamedTuple):
@@ -89,6 +138,7 @@ class CheckpointExport:
     def __init__(self, store: Store, tablet: int, state: TabletState, tables: list[Table]) -> None:
         """Take over one reference to each of `tables`. Raises TableDamaged."""
         self._store = store
+        self._state = state
         self._tables = tables
         self._high = hash_key(state.hi)
         self._meta = read_blob(store.disk, state.meta)
@@ -110,7 +160,8 @@ class CheckpointExport:
             return Piece(self._meta[start : start + PIECE_BYTES], False)
         first = await self._find(offset)
         cells, size, following = await self._cells_from(first.key)
-        data = [self._with_value(cell) for cell in cells]
+        has_references = size != sum(map(len, cells))
+        data = list(map(self._with_value, cells) if has_references else cells)
         count = first.cells_before + len(cells)
         if following is None:
             data.append(_END_MARK + count.to_bytes(8, "little"))
@@ -139,19 +190,57 @@ class CheckpointExport:
         """Return the cells of a piece, their size with values, and the first key of the next piece."""
         cells: list[bytes] = []
         size = 0
+        turns = _Turns(self._store, self._check_open)
         for run in surviving(self._tables, key, self._high, drop_tombstones=True):
-            for following, cell in run:
-                if size >= PIECE_BYTES:
-                    return cells, size, following
-                cells.append(cell)
-                size += len(cell)
-                if (value := reference_of(cell)) is not None:
-                    size += size_of(value) - len(value)
-                if len(cells) % _RUN == 0:
-                    # Not the pause of a `Pacer`, which would halve the speed of a repair.
-                    await deferLater(self._store.clock, 0)
-                    self._check_open()
+            await turns.after_block(len(run))
+            block = [cell for _key, cell in run]
+            content = b"".join(block)
+            if size + len(content) < PIECE_BYTES and not references_in(content, block):
+                cells += block
+                size += len(content)
+            else:
+                for following, cell in run:
+                    if size >= PIECE_BYTES:
+                        return cells, size, following
+                    cells.append(cell)
+                    size += len(cell)
+                    if (value := reference_of(cell)) is not None:
+                        size += size_of(value) - len(value)
         return cells, size, None
+
+    async def read_changes(self, offset: int, wanted: ChangesWanted) -> Piece:
+        """Return a piece for a receiver with an old copy. Raises ValueError, TableDamaged."""
+        if offset == 0:
+            return Piece(self._header + _BASE.pack(wanted.tablet, wanted.version), False)
+        if offset - _BASE.size < self._starts[0].offset:
+            return await self.read(offset - _BASE.size)
+        changes = await self._find_changes(wanted)
+        return Piece(msgspec.msgpack.encode(changes), changes.high is None, changes.high or b"")
+
+    async def _find_changes(self, wanted: ChangesWanted) -> Changes:
+        base = wanted.version
+        count, floor = newer_tables(self._state, 0 if wanted.shared is None else base)
+        if floor and wanted.shared:
+            # No merge has dropped tombstones since then, so only the flush after `shared` can have.
+            floor = max(floor, wanted.shared)
+        changes = Changes(floor, wanted.key or self._starts[0].key)
+        size = compared = 0
+        turns = _Turns(self._store, self._check_open)
+        for run in surviving(self._tables[:count], changes.low, self._high, drop_tombstones=False):
+            for key, cell in run:
+                if size >= PIECE_BYTES or compared >= _COMPARED_CELLS:
+                    changes.high = key
+                    return changes
+                version = version_of(cell)
+                if version > base:
+                    complete = self._with_value(cell)
+                    changes.cells.append((key, complete))
+                    size += len(key) + len(complete)
+                elif version > floor and not is_tombstone(cell):
+                    changes.kept.append(fingerprint(cell))
+            compared += len(run)
+            await turns.after_block(len(run))
+        return changes
 
     def _check_open(self) -> None:
         if not self._tables:
@@ -178,19 +267,20 @@ class CheckpointExport:
 class CheckpointImport:
     """Receiver of a checkpoint of `tablet`. `received_bytes` is the offset of the next piece."""
 
-    def __init__(self, store: Store, tablet: int, state: IncomingTablet) -> None:
-        """Continue a transfer that the manifest has. Raises TableDamaged, NewerFormat."""
+    def __init__(
+        self, store: Store, tablet: int, state: IncomingTablet, expected_bytes: int = 0
+    ) -> None:
+        """Continue the transfer `state`. Raises TableDamaged, NewerFormat."""
         self.state = state
         self.received_bytes = state.received_bytes
         self._store = store
         self.tablet = tablet
         self._meta = b""
         self._tables: list[Table] = []
-        # Cells of the next table, and references to their values.
-        self._cells: list[RawCell] = []
-        self._cell_bytes = 0
-        self._references: list[bytes] = []
-        self._is_complete = False
+        self._table: ReceivedTable | None = None
+        # Estimated size of what is not in finished tables. 0: unknown.
+        self._remaining_bytes = expected_bytes
+        self._is_complete = self._is_working = self._is_closed = False
         try:
             for ref in state.tables:
                 self._tables.append(store.open_table(ref.file))
@@ -203,11 +293,9 @@ class CheckpointImport:
         cls, store: Store, source: str, checkpoint_no: int, data: bytes
     ) -> CheckpointImport:
         """Start a transfer from `source` with its first piece. Raises StoreDamaged, DiskError."""
-        if len(data) != _HEADER.size:
+        if len(data) not in (_HEADER.size, _HEADER.size + _BASE.size):
             raise StoreDamaged("invalid header of a checkpoint")
-        header = Header(*_HEADER.unpack(data))
-        if store.disk.free_bytes() < header.size_bytes + store.options.reserve_bytes:
-            raise DiskFull(f"no space for a checkpoint of {header.size_bytes} bytes")
+        header = Header(*_HEADER.unpack_from(data))
         state = IncomingTablet(
             source,
             checkpoint_no,
@@ -218,8 +306,31 @@ class CheckpointImport:
             header.meta_bytes,
             received_bytes=len(data),
         )
+        if len(data) > _HEADER.size:
+            return ChangesImport(store, header.tablet, state, *_BASE.unpack(data[_HEADER.size :]))
+        if store.disk.free_bytes() < header.size_bytes + store.options.reserve_bytes:
+            raise DiskFull(f"no space for a checkpoint of {header.size_bytes} bytes")
         await store.edit(lambda manifest: manifest.with_incoming(header.tablet, state))
-        return cls(store, header.tablet, state)
+        return cls(store, header.tablet, state, header.size_bytes)
+
+    @contextmanager
+    def _working(self) -> Iterator[None]:
+        """Return to the last finished table if the block fails. Files stay open until it ends."""
+        self._check_open()
+        self._is_working = True
+        try:
+            yield
+        except BaseException:
+            self._forget_unfinished()
+            raise
+        finally:
+            self._is_working = False
+            if self._is_closed:
+                self.close()
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise Overloaded("the transfer was closed")
 
     async def write(self, data: bytes) -> None:
         """Store the next piece.
@@ -228,29 +339,32 @@ class CheckpointImport:
         """
         if 2 * self._store.disk.free_bytes() < self._store.options.reserve_bytes:
             raise DiskFull("not enough space left for a checkpoint")
-        try:
-            await self._write(data)
-        except BaseException:
-            self._forget_unfinished()
-            raise
-
-    async def _write(self, data: bytes) -> None:
-        if self.state.meta_bytes and not self.state.meta:
-            self._meta += data
+        with self._working():
             self.received_bytes += len(data)
+            if self.state.meta or not self.state.meta_bytes:
+                await self._write_cells(data)
+                return
+            self._meta += data
             if len(self._meta) >= self.state.meta_bytes:
                 await self._write_meta()
-            return
+
+    def _current_table(self) -> ReceivedTable:
+        if self._table is None:
+            self._table = ReceivedTable(self._store)
+        return self._table
+
+    async def _write_cells(self, data: bytes) -> None:
         cells, end = decode_cells(data)
-        await self._add(cells)
-        self.received_bytes += len(data)
+        table = self._current_table()
+        await table.add(cells)
         if end is not None:
             # The last table is finished when the tablet is added to the engine.
-            self._check_end(data[end:])
-        elif self._cell_bytes >= _TABLE_BYTES or (
-            sum(map(size_of, self._references)) >= _TABLE_VALUE_BYTES
-        ):
-            await self._finish_table()
+            self._check_end(data[end:], table.cells)
+        elif table.size_bytes >= self._remaining_bytes * 2 // 3 >= _TABLE_BYTES:
+            await self._save(msgspec.structs.replace(self.state, tables=await self._finish_table()))
+            self._remaining_bytes -= table.size_bytes
+            self._tables.append(self._store.open_table(self.state.tables[0].file))
+            self._close_table()
 
     async def _write_meta(self) -> None:
         if len(self._meta) != self.state.meta_bytes:
@@ -263,47 +377,22 @@ class CheckpointImport:
             self._store.discard(meta_path(number))
             raise
 
-    async def _add(self, cells: list[RawCell]) -> None:
-        limit = self._store.options.large_value_bytes
-        large = [index for index, cell in enumerate(cells) if value_bytes_of(cell[1]) >= limit]
-        if large:
-            references = await self._store.values.write([value_of(cells[i][1]) for i in large])
-            self._references += references
-            for index, value in zip(large, references, strict=True):
-                key, cell = cells[index]
-                cells[index] = key, with_reference(cell, value)
-        self._cells += cells
-        self._cell_bytes += sum(len(cell) for _key, cell in cells)
-
-    def _check_end(self, end: bytes) -> None:
-        cells = sum(ref.cells for ref in self.state.tables) + len(self._cells)
+    def _check_end(self, end: bytes, unfinished_cells: int) -> None:
+        cells = sum(ref.cells for ref in self.state.tables) + unfinished_cells
         if len(end) != _END_BYTES or int.from_bytes(end[2:], "little") != cells:
             raise StoreDamaged("cells of a checkpoint are missing")
         self._is_complete = True
 
-    async def _finish_table(self) -> None:
-        async with self._new_table() as tables:
-            await self._save(msgspec.structs.replace(self.state, tables=tables))
+    async def _finish_table(self) -> tuple[TableRef, ...]:
+        """Return all received tables, the last one first."""
+        table = None if self._table is None else await self._table.finish()
+        self._check_open()
+        return self.state.tables if table is None else (reference(table), *self.state.tables)
 
-    @asynccontextmanager
-    async def _new_table(self) -> AsyncIterator[tuple[TableRef, ...]]:
-        """Build a table of the received cells. The block must add the returned tables to the manifest."""
-        cells = self._cells
-        runs = (cells[start : start + _RUN] for start in range(0, len(cells), _RUN))
-        table = await build_table(self._store, runs, len(cells))
-        try:
-            if table is not None:
-                await table.check_in_slices(Pacer(self._store.clock))
-            yield self.state.tables if table is None else (*self.state.tables, reference(table))
-        except BaseException:
-            if table is not None:
-                self._store.release_table(table)
-                self._store.discard(table.path)
-            raise
+    def _close_table(self) -> None:
+        table, self._table = self._table, None
         if table is not None:
-            self._tables.append(table)
-        self._store.values.logged(self._references, self._store.wal.position)
-        self._cells, self._cell_bytes, self._references = [], 0, []
+            table.close()
 
     async def _save(self, state: IncomingTablet) -> None:
         state = msgspec.structs.replace(state, received_bytes=self.received_bytes)
@@ -314,9 +403,8 @@ class CheckpointImport:
         """Return to the last table that the manifest has."""
         self.received_bytes = self.state.received_bytes
         self._is_complete = False
-        self._store.values.logged(self._references, 0)
         self._meta = b""
-        self._cells, self._cell_bytes, self._references = [], 0, []
+        self._close_table()
 
     async def finish(self, replace: Callable[[int], None]) -> None:
         """Make the tablet a part of the engine. `replace(tablet)` removes an existing one of that number.
@@ -325,14 +413,9 @@ class CheckpointImport:
         """
         if not self._is_complete:
             raise StoreDamaged(f"the checkpoint of tablet {self.tablet} is not complete")
-        try:
+        with self._working():
             read_blob(self._store.disk, self.state.meta)
-            async with self._new_table() as tables:
-                await self._add_to_engine(tables, replace)
-        except BaseException:
-            # The tables stay open, because they have the only references to their large values.
-            self._forget_unfinished()
-            raise
+            await self._add_to_engine(await self._finish_table(), replace)
         self.close()
 
     async def _add_to_engine(
@@ -351,14 +434,18 @@ class CheckpointImport:
         )
 
         def change(manifest: Manifest) -> Manifest:
-            return manifest.with_tablet(tablet, state).with_incoming(tablet, None)
+            return manifest.with_tablet(tablet, self._complete(state)).with_incoming(tablet, None)
 
         def add() -> None:
             replace(tablet)
-            # The tables are still open, so they are not read again.
-            store.add_tablet(tablet, state)
+            # The received tables are still open, so they are not read again.
+            store.add_tablet(tablet, store.manifest.tablets[tablet])
 
         await store.edit(change, then=add)
+
+    def _complete(self, received: TabletState) -> TabletState:
+        """Return the new tablet. It is called while nothing else changes the manifest."""
+        return received
 
     async def discard(self) -> None:
         """Delete everything that was received. Raises DiskError."""
@@ -367,7 +454,100 @@ class CheckpointImport:
 
     def close(self) -> None:
         """Close the tables. The transfer can be continued after a restart."""
+        self._is_closed = True
+        if self._is_working:
+            return
         self._forget_unfinished()
         tables, self._tables = self._tables, []
         for table in tables:
             self._store.release_table(table)
+
+
+class ChangesImport(CheckpointImport):
+    """Receiver of the changes since the checkpoint of the tablet `base`, which has `base_version`.
+
+    That is the same tablet, or one from which it was split. If it gets another checkpoint or is dropped,
+    the methods raise Overloaded.
+    """
+
+    def __init__(
+        self, store: Store, tablet: int, state: IncomingTablet, base: int, base_version: int
+    ) -> None:
+        super().__init__(store, tablet, state)
+        self._base = base
+        self._base_version = base_version
+        self._next_key = hash_key(state.lo)
+        self._deleted_bytes = 0
+        self._shares_history = True
+
+    def _base_state(self) -> TabletState:
+        state = self._store.manifest.tablets.get(self._base)
+        if state is None or state.version != self._base_version:
+            raise Overloaded(f"the old copy of tablet {self.tablet} has changed")
+        if state.damaged or state.spoiled:
+            raise StoreDamaged(state.damaged or state.spoiled)
+        return state
+
+    async def _write_cells(self, data: bytes) -> None:
+        try:
+            changes = msgspec.msgpack.decode(data, type=Changes)
+        except msgspec.DecodeError as error:
+            raise StoreDamaged(f"invalid changes: {error}") from error
+        if changes.low != self._next_key:
+            raise StoreDamaged("changes of a checkpoint are missing")
+        base = self._base_state()
+        count, _ = newer_tables(base, changes.floor)
+        # A compaction may replace the tables meanwhile.
+        tables = [table.retain() for table in self._store.tablet(self._base).tables]
+        try:
+            end, turns = hash_key(self.state.hi), _Turns(self._store, self._check_open)
+            for run in find_updates(changes, tables[:count], end, self.state.version):
+                if run:
+                    await self._add(run, tables, turns)
+                await turns.after_block(_RUN // 8)
+        finally:
+            for table in tables:
+                self._store.release_table(table)
+        self._shares_history &= changes.floor > 0
+        self._next_key = changes.high or b""
+        self._is_complete = changes.high is None
+
+    async def _add(self, run: list[RawCell], base: Sequence[Table], turns: _Turns) -> None:
+        for key, cell in run:
+            if is_tombstone(cell):
+                self._deleted_bytes += _stored_bytes(base, key)
+                await turns.after_block()
+        await self._current_table().add(run)
+
+    async def _save(self, state: IncomingTablet) -> None:
+        # Not in the manifest, where 0.5 would take it for the start of a whole checkpoint.
+        self.state = msgspec.structs.replace(state, received_bytes=self.received_bytes)
+
+    def _forget_unfinished(self) -> None:
+        super()._forget_unfinished()
+        self._next_key, self._deleted_bytes = hash_key(self.state.lo), 0
+
+    def _complete(self, received: TabletState) -> TabletState:
+        base, replace = self._base_state(), msgspec.structs.replace
+        tables = (*(replace(ref, after=base.version) for ref in received.tables), *base.tables)
+        if not self._shares_history:
+            tables = tuple(replace(ref, after=0) for ref in tables)
+        deleted_bytes = base.deleted_bytes + self._deleted_bytes
+        return replace(received, tables=tables, deleted_bytes=deleted_bytes)
+
+    async def discard(self) -> None:
+        self.close()
+        if self.state.meta:
+            self._store.discard(meta_path(self.state.meta))
+
+
+def _stored_bytes(tables: Sequence[Table], key: bytes) -> int:
+    """Return the estimated size of the cell that a tombstone above `tables` deletes."""
+    probe = probe_of(key)
+    for table in tables:
+        slot = table.get(key, probe)
+        if isinstance(slot, LargeCell):
+            return size_of(slot.reference)
+        if slot is not None:
+            return table.size_bytes // table.properties.cells if isinstance(slot, StoredCell) else 0
+    return 0

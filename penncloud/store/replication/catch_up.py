@@ -4,24 +4,34 @@ The learner sends SYNC with its last entry until the primary answers. If the pri
 entries, it sends them, as to any secondary. Otherwise it offers a checkpoint. The learner requests the
 pieces one by one, so it determines the speed, and verifies their checksums. Stored pieces are kept if the
 transfer is interrupted. The complete checkpoint replaces the learner's state, and entries follow.
+
+A learner that has older data asks only for the changes since then. So if the primary's log has moved on
+during a long transfer, a shorter one follows.
 """
 
 from __future__ import annotations
 
+from typing import Final
 from zlib import crc32
 
 from attrs import define, field
 
 from penncloud.store.replication.messages import (
+    Base,
     Checkpoint,
     Fetch,
     Offer,
     Piece,
+    Reason,
+    Reject,
     Staged,
     StagePiece,
     Sync,
 )
 from penncloud.store.replication.state import ReplicaState
+
+# The primary reads the next piece while up to this many wait for the learner's disk.
+_MAX_UNSTORED: Final = 2
 
 
 @define(eq=False)
@@ -35,6 +45,10 @@ class CatchUp:
     _offered: Checkpoint | None = field(default=None, init=False)
     _source: str = field(default="", init=False)
     _received_bytes: int = field(default=0, init=False)
+    # If changes are received: since when, in which epoch, and where the next piece begins.
+    _base: Base | None = field(default=None, init=False)
+    _epoch: int = field(default=0, init=False)
+    _key: bytes = field(default=b"", init=False)
 
     def register(self) -> None:
         """Send SYNC, unless that was done recently."""
@@ -54,33 +68,66 @@ class CatchUp:
     def on_offer(self, offer: Offer) -> None:
         """Start a transfer, or continue it."""
         state = self.state
-        if state.is_full or state.is_installing:
+        if state.is_full:
+            return
+        if state.is_installing or state.unstored_pieces:
+            # The primary forgets a learner that does not answer.
+            state.send(Reject(state.id, offer.sender, state.tablet, state.sealed, Reason.GAP, 0, 0))
             return
         if offer.checkpoint.version < state.log.committed:
             return
-        if (self._source, self._offered) != (offer.sender, offer.checkpoint):
-            self._source, self._offered = offer.sender, offer.checkpoint
-            staged = state.staged
-            is_staged = staged and (staged.source, staged.checkpoint) == (
-                offer.sender,
-                offer.checkpoint,
-            )
-            self._received_bytes = staged.size_bytes if staged and is_staged else 0
+        is_same = (self._source, self._offered) == (offer.sender, offer.checkpoint)
+        if self._base is not None:
+            # In another epoch, the sender may be a server that cannot send changes.
+            is_same = is_same and (self._epoch, self._base) == (offer.epoch, self._find_base(offer))
+        if not is_same:
+            self._begin(offer)
         state.send(self._request(offer.checkpoint.number))
 
+    def _begin(self, offer: Offer) -> None:
+        self._source, self._offered, self._epoch = offer.sender, offer.checkpoint, offer.epoch
+        self._commit_shared_entries(offer)
+        self._key, staged = b"", self.state.staged
+        if staged and (staged.source, staged.checkpoint) == (offer.sender, offer.checkpoint):
+            self._received_bytes, self._base = staged.size_bytes, None
+        else:
+            self._received_bytes, self._base = 0, self._find_base(offer)
+
+    def _commit_shared_entries(self, offer: Offer) -> None:
+        """Commit the entries that the checkpoint has. After a restart, none is known to be committed."""
+        log = self.state.log
+        for epoch, end in offer.epoch_ends:
+            version = min(end, log.stable, offer.checkpoint.version)
+            if log.epoch_at(version) == epoch:
+                log.commit(version)
+
+    def _find_base(self, offer: Offer) -> Base | None:
+        state, log = self.state, self.state.log
+        own = Base(state.tablet, log.committed, log.epoch_at(log.committed) or 0)
+        base = state.parent if state.uninitialized else own
+        return base if base and 0 < base.version <= offer.checkpoint.version else None
+
     def on_piece(self, piece: Piece) -> None:
-        """Store the next piece. Request it again if it is damaged or another one."""
+        """Store the next piece. Request it again if it is damaged."""
         state, offered = self.state, self._offered
         if offered is None or state.is_installing:
             return
         if (piece.sender, piece.number) != (self._source, offered.number):
             return
-        if piece.offset != self._received_bytes or crc32(piece.data) != piece.checksum:
+        if piece.offset != self._received_bytes:
+            # A request would make the primary send all further pieces twice.
+            return
+        if piece.base != self._base and (piece.offset or piece.base):
+            return
+        if crc32(piece.data) != piece.checksum:
             state.send(self._request(offered.number))
             return
-        state.output.stage.append(StagePiece(self._source, offered, piece.offset, piece.data))
+        self._base, self._key = piece.base, piece.next_key
+        stage = StagePiece(self._source, offered, piece.offset, piece.data, piece.base)
+        state.output.stage.append(stage)
+        state.unstored_pieces += 1
         self._received_bytes += len(piece.data)
-        state.staged = Staged(self._source, offered, self._received_bytes)
+        state.staged = None if piece.base else Staged(self._source, offered, self._received_bytes)
         if piece.done:
             # A client may have received an answer to these entries.
             state.put_in_quarantine(state.log.cut(state.log.committed + 1))
@@ -88,10 +135,13 @@ class CatchUp:
             state.is_installing = True
             state.staged = None
             self._offered = None
+        elif state.unstored_pieces <= _MAX_UNSTORED:
+            state.send(self._request(offered.number))
         else:
             # Wait for the disk, so that a slow one is not overloaded.
             state.send_synced(self._request(offered.number))
 
     def _request(self, number: int) -> Fetch:
         state = self.state
-        return Fetch(state.id, self._source, state.tablet, number, self._received_bytes)
+        place = self._received_bytes, self._base, self._key
+        return Fetch(state.id, self._source, state.tablet, number, *place)

@@ -10,8 +10,15 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
+from typing import Final
 
 from penncloud.store.replication.messages import Checkpoint, Entry
+
+# What the log remembers of removed entries. Forgetting only makes a catch-up compare more cells.
+_MAX_EPOCHS: Final = 64
+_MAX_CHECKPOINTS: Final = 256
+_epoch_of = attrgetter("entry_epoch")
 
 
 class CommittedConflict(Exception):
@@ -33,6 +40,9 @@ class ReplicaLog:
         self.submitted = self.stable = self.committed = 0
         # The last version of each group of entries that is being stored.
         self._in_flight: deque[int] = deque()
+        # The last version of recent epochs, up to the checkpoint; and the versions of recent checkpoints.
+        self.epoch_ends: dict[int, int] = {}
+        self._checkpoints: list[int] = []
         self.restore(checkpoint)
         self.extend(entries)
         self.submitted = self.stable = self.last_version
@@ -195,6 +205,7 @@ class ReplicaLog:
         """A new checkpoint is durable. Remove the entries in it, except those after `keep_after`."""
         if not self.checkpoint.version <= checkpoint.version <= self.committed:
             raise ValueError(f"a checkpoint at {checkpoint.version}, committed {self.committed}")
+        self._remember(checkpoint)
         self.checkpoint = checkpoint
         base = max(self.base_version, min(checkpoint.version, keep_after))
         base_epoch = self.epoch_at(base)
@@ -204,10 +215,34 @@ class ReplicaLog:
         del self._entries[:removed], self._totals[:removed]
         self.base_version, self.base_epoch = base, base_epoch
 
+    def _remember(self, checkpoint: Checkpoint) -> None:
+        index = self.checkpoint.version - self.base_version
+        end = checkpoint.version - self.base_version
+        while index < end:
+            epoch = self._entries[index].entry_epoch
+            index = bisect_right(self._entries, epoch, index, end, key=_epoch_of)
+            self.epoch_ends[epoch] = self.base_version + index
+        while len(self.epoch_ends) > _MAX_EPOCHS:
+            del self.epoch_ends[min(self.epoch_ends)]
+        self._checkpoints.append(checkpoint.version)
+        del self._checkpoints[:-_MAX_CHECKPOINTS]
+
+    def checkpoint_before(self, version: int, entry_epoch: int) -> int | None:
+        """Return the version of the last known checkpoint up to another replica's entry, or 0.
+
+        Return None unless that entry is surely in the latest checkpoint. It is if a later one of its epoch
+        is, because one primary has made both.
+        """
+        if version > self.epoch_ends.get(entry_epoch, 0):
+            return None
+        return max((each for each in self._checkpoints if each <= version), default=0)
+
     def restore(self, checkpoint: Checkpoint) -> None:
         """Replace the log by a checkpoint without later entries."""
         self.checkpoint = checkpoint
         self.base_version, self.base_epoch = checkpoint.version, checkpoint.entry_epoch
+        self.epoch_ends = {checkpoint.entry_epoch: checkpoint.version}
+        self._checkpoints = [checkpoint.version]
         self._entries.clear()
         self._totals.clear()
         self._in_flight.clear()

@@ -53,6 +53,17 @@ class Checkpoint:
     entry_epoch: int = 0
 
 
+class Base(msgspec.Struct, frozen=True, array_like=True):
+    """The data that a learner has: the committed entries of a tablet up to (version, entry_epoch).
+
+    `tablet` is its own, or one from which that was split.
+    """
+
+    tablet: int
+    version: int
+    entry_epoch: int
+
+
 class Prep(msgspec.Struct, frozen=True):
     """PREP: log entries that follow (prev_version, prev_entry_epoch), and the last committed version.
 
@@ -133,29 +144,41 @@ class Sync:
 
 @frozen
 class Offer:
-    """Offers a checkpoint to a learner that needs entries which the primary's log no longer has."""
+    """Offers a checkpoint to a learner that needs entries which the primary's log no longer has.
+
+    `epoch_ends` has the last committed version of some recent epochs, as (epoch, version).
+    """
 
     sender: str
     to: str
     tablet: int
     epoch: int
     checkpoint: Checkpoint
+    epoch_ends: tuple[tuple[int, int], ...] = ()
 
 
 @frozen
 class Fetch:
-    """Requests the piece of checkpoint `number` that starts at `offset`."""
+    """Requests the piece of checkpoint `number` that starts at `offset`.
+
+    With `base`, only the changes since then are wanted, and `key` is the `next_key` of the previous piece.
+    """
 
     sender: str
     to: str
     tablet: int
     number: int
     offset: int
+    base: Base | None = None
+    key: bytes = b""
 
 
 @frozen
 class Piece:
-    """A piece of checkpoint `number`. `checksum` is its CRC-32. `done`: it is the last one."""
+    """A piece of checkpoint `number`. `checksum` is its CRC-32. `done`: it is the last one.
+
+    `base` is None if it belongs to the whole checkpoint. Servers of 0.5 send no others.
+    """
 
     sender: str
     to: str
@@ -166,6 +189,8 @@ class Piece:
     data: bytes
     checksum: int
     done: bool
+    base: Base | None = None
+    next_key: bytes = b""
 
 
 Message: TypeAlias = Prep | Ack | Reject | Sync | Offer | Fetch | Piece
@@ -203,6 +228,7 @@ class StagePiece:
     checkpoint: Checkpoint
     offset: int
     data: bytes
+    base: Base | None = None
 
 
 @frozen
@@ -213,6 +239,8 @@ class ReadPiece:
     epoch: int
     number: int
     offset: int
+    base: Base | None = None
+    key: bytes = b""
 
 
 class Ready(msgspec.Struct):

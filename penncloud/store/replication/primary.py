@@ -21,6 +21,7 @@ from attrs import define, field
 from penncloud.store.replication.membership import Membership
 from penncloud.store.replication.messages import (
     Ack,
+    Checkpoint,
     Configuration,
     Entry,
     Fetch,
@@ -87,6 +88,8 @@ class Primary:
     # When entries were last committed, or released with all earlier ones committed.
     progressed_at: float = field(default=float("-inf"), init=False)
     _aborting: Sequence[Entry] = field(default=(), init=False)
+    # The checkpoint that each learner is copying. One that was forgotten continues with it.
+    _copying: dict[str, Checkpoint] = field(factory=dict, init=False)
 
     def __attrs_post_init__(self) -> None:
         state = self.state
@@ -205,8 +208,10 @@ class Primary:
         if ack.epoch < self.takeover.since:
             # It acknowledges an earlier log, which may have had other entries.
             return False
-        if peer.state == "checkpoint" and ack.version < peer.checkpoint_version:
-            return False
+        if peer.state == "checkpoint":
+            if ack.version < peer.checkpoint_version:
+                return False
+            self._copying.pop(peer.id, None)
         peer.heard(ack)
         peer.advance(ack.version, self.released, state.now, state.options.late_s)
         self.advance_commit()
@@ -252,15 +257,17 @@ class Primary:
             return
         peer.unanswered = 0
         peer.offered_at = self.state.now
-        self.state.output.pieces.append(
-            ReadPiece(fetch.sender, self.config.epoch, fetch.number, fetch.offset)
-        )
+        if peer.offered is not None:
+            self._copying[peer.id] = peer.offered
+        place = fetch.number, fetch.offset, fetch.base, fetch.key
+        self.state.output.pieces.append(ReadPiece(fetch.sender, self.config.epoch, *place))
 
     def on_checkpoint_deleted(self, peer_id: str, number: int) -> None:
         """Checkpoint `number` cannot be sent to a peer any more. Offer the latest one."""
         peer = self.peers.get(peer_id)
         if peer is not None and peer.offered is not None and peer.offered.number == number:
             peer.offered = None
+            self._copying.pop(peer_id, None)
 
     def on_entries_deleted(self, peer_id: str) -> None:
         """Large values of log entries for a learner no longer exist, so it needs a checkpoint."""
@@ -397,11 +404,12 @@ class Primary:
 
     def _send_offer(self, peer: Peer) -> None:
         state, log = self.state, self.state.log
-        if peer.offered is None or peer.offered.version < log.base_version:
-            peer.offered = log.checkpoint
+        if peer.offered is None:
+            peer.offered = self._copying.pop(peer.id, log.checkpoint)
         peer.offered_at = state.now
         peer.checkpoint_version = peer.offered.version
-        state.send(Offer(state.id, peer.id, state.tablet, self.config.epoch, peer.offered))
+        ends = tuple(log.epoch_ends.items())
+        state.send(Offer(state.id, peer.id, state.tablet, self.config.epoch, peer.offered, ends))
 
     def _send_prep(self, peer: Peer) -> bool:
         """Send a PREP, with entries if possible. Return False if the peer needs a checkpoint."""

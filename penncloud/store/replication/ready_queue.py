@@ -59,6 +59,7 @@ class ReadyQueue:
             raise ValueError("work must be finished in order")
         if ready.seal is not None:
             state.sealed_stable = max(state.sealed_stable, ready.seal)
+        state.unstored_pieces -= len(ready.stage)
         if ready.install is not None:
             state.log.restore(ready.install)
             self.committed = self._answered = ready.install.version
@@ -80,6 +81,7 @@ class ReadyQueue:
         self._sealed = state.sealed_stable
         state.output.messages.clear()
         state.output.stage.clear()
+        state.unstored_pieces = 0
         state.output.install = None
         state.is_installing = False
         state.staged = None

@@ -11,6 +11,7 @@ from penncloud.store.replication.leases import LeaseTimes, Promise, Server, Serv
 from penncloud.store.replication.log import ReplicaLog
 from penncloud.store.replication.messages import (
     Ack,
+    Base,
     Checkpoint,
     Configuration,
     Entry,
@@ -112,6 +113,10 @@ class ReplicaState:
     declined: int = 0
     # A checkpoint is being installed. Messages with entries are ignored meanwhile.
     is_installing: bool = False
+    # Received pieces that are not stored yet.
+    unstored_pieces: int = 0
+    # For an uninitialized replica: this server's copy of a tablet from which this one was split.
+    parent: Base | None = None
 
     # The highest epoch that is stored as sealed.
     sealed_stable: int = field(init=False)

@@ -25,7 +25,12 @@ from penncloud.store.lsm.errors import (
     TableDamaged,
     TabletDamaged,
 )
-from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport
+from penncloud.store.lsm.transfer import (
+    ChangesImport,
+    ChangesWanted,
+    CheckpointExport,
+    CheckpointImport,
+)
 from penncloud.store.replication.messages import Checkpoint, Staged, StagePiece
 from penncloud.store.server.throttle import Throttle
 
@@ -42,6 +47,7 @@ class PieceRead:
     data: bytes
     checksum: int
     is_last: bool
+    next_key: bytes = b""
 
 
 @define(eq=False)
@@ -84,7 +90,12 @@ class CheckpointTransfers:
     # -- sending ---------------------------------------------------------------------------------
 
     async def read(
-        self, tablet: int, number: int, offset: int, is_wanted: Callable[[], bool] = lambda: True
+        self,
+        tablet: int,
+        number: int,
+        offset: int,
+        is_wanted: Callable[[], bool] = lambda: True,
+        changes: ChangesWanted | None = None,
     ) -> PieceRead | None:
         """Return the piece at `offset` of checkpoint `number`, or None if it cannot be sent now.
 
@@ -96,7 +107,8 @@ class CheckpointTransfers:
         outgoing.is_wanted = is_wanted
         self._postpone_expiry(tablet, number, outgoing)
         try:
-            piece = await outgoing.export.read(offset)
+            export = outgoing.export
+            piece = await (export.read_changes(offset, changes) if changes else export.read(offset))
             await self._sending.pass_bytes(len(piece.data))
         except Overloaded:
             return None
@@ -109,7 +121,7 @@ class CheckpointTransfers:
         self.sent_bytes += len(piece.data)
         outgoing.is_sent = piece.is_last
         self._postpone_expiry(tablet, number, outgoing)
-        return PieceRead(piece.data, crc32(piece.data), piece.is_last)
+        return PieceRead(piece.data, crc32(piece.data), piece.is_last, piece.next_key)
 
     def _open(self, tablet: int, number: int) -> _Outgoing | None:
         if not self._make_room():
@@ -163,13 +175,11 @@ class CheckpointTransfers:
         return list(self._incoming)
 
     def staged(self, tablet: int) -> Staged | None:
-        """Return how much of a checkpoint was received."""
+        """Return how much of a whole checkpoint was received."""
         incoming = self._incoming.get(tablet)
-        if incoming is None:
+        if incoming is None or isinstance(incoming, ChangesImport):
             return None
-        state = incoming.state
-        checkpoint = Checkpoint(state.checkpoint_no, state.version, state.entry_epoch)
-        return Staged(state.source, checkpoint, incoming.received_bytes)
+        return Staged(incoming.state.source, _checkpoint_of(incoming), incoming.received_bytes)
 
     async def stage(self, tablet: int, piece: StagePiece) -> None:
         """Store a received piece. One at offset 0 starts a new transfer.
@@ -195,7 +205,13 @@ class CheckpointTransfers:
 
     async def _begin(self, tablet: int, piece: StagePiece) -> None:
         await self.forget(tablet)
-        checkpoint = piece.checkpoint
+        checkpoint, base = piece.checkpoint, piece.base
+        if (
+            base
+            and base.tablet == tablet
+            and self._engine.checkpoint_of(tablet).version < base.version
+        ):
+            await self._engine.checkpoint(tablet)
         incoming = await self._engine.begin_import(piece.source, checkpoint.number, piece.data)
         self._incoming[incoming.tablet] = incoming
         state = incoming.state
@@ -208,10 +224,10 @@ class CheckpointTransfers:
             raise StoreDamaged("received another checkpoint than the one that was offered")
 
     def _expected(self, tablet: int, source: str, checkpoint: Checkpoint) -> CheckpointImport:
-        staged = self.staged(tablet)
-        if staged is None or (staged.source, staged.checkpoint) != (source, checkpoint):
-            raise StoreDamaged(f"nothing of this checkpoint of tablet {tablet} was received")
-        return self._incoming[tablet]
+        incoming = self._incoming.get(tablet)
+        if incoming and (incoming.state.source, _checkpoint_of(incoming)) == (source, checkpoint):
+            return incoming
+        raise StoreDamaged(f"nothing of this checkpoint of tablet {tablet} was received")
 
     async def install(self, tablet: int, source: str, checkpoint: Checkpoint) -> TabletRecovery:
         """Replace the tablet in the engine by the received checkpoint.
@@ -225,7 +241,7 @@ class CheckpointTransfers:
         except (TableDamaged, StoreDamaged):
             await self.forget(tablet)
             raise
-        del self._incoming[tablet]
+        self._incoming.pop(tablet, None)
         return found
 
     async def forget(self, tablet: int) -> None:
@@ -244,3 +260,8 @@ class CheckpointTransfers:
         for incoming in self._incoming.values():
             incoming.close()
         self._incoming.clear()
+
+
+def _checkpoint_of(incoming: CheckpointImport) -> Checkpoint:
+    state = incoming.state
+    return Checkpoint(state.checkpoint_no, state.version, state.entry_epoch)

@@ -15,6 +15,7 @@ from penncloud.store.lsm.entry import Entry
 from penncloud.store.replication.leases import Heartbeat
 from penncloud.store.replication.messages import (
     Ack,
+    Base,
     Checkpoint,
     Fetch,
     Message,
@@ -94,12 +95,16 @@ class _Offer(msgspec.Struct, array_like=True, tag=5, frozen=True, gc=False):
     number: int
     version: int
     entry_epoch: int
+    # Servers of 0.5 neither send nor read the fields with defaults, here and below.
+    epoch_ends: tuple[tuple[int, int], ...] = ()
 
 
 class _Fetch(msgspec.Struct, array_like=True, tag=6, frozen=True, gc=False):
     tablet: int
     number: int
     offset: int
+    base: Base | None = None
+    key: bytes = b""
 
 
 class _Piece(msgspec.Struct, array_like=True, tag=7, frozen=True, gc=False):
@@ -110,6 +115,8 @@ class _Piece(msgspec.Struct, array_like=True, tag=7, frozen=True, gc=False):
     data: bytes
     checksum: int
     done: bool
+    base: Base | None = None
+    next_key: bytes = b""
 
 
 _Wire: TypeAlias = _Prep | _Ack | _Reject | _Sync | _Offer | _Fetch | _Piece
@@ -160,10 +167,15 @@ def _wire(message: Message) -> _Wire:
         case Offer():
             offered = message.checkpoint
             return _Offer(
-                tablet, message.epoch, offered.number, offered.version, offered.entry_epoch
+                tablet,
+                message.epoch,
+                offered.number,
+                offered.version,
+                offered.entry_epoch,
+                message.epoch_ends,
             )
         case Fetch():
-            return _Fetch(tablet, message.number, message.offset)
+            return _Fetch(tablet, message.number, message.offset, message.base, message.key)
         case Piece():
             return _Piece(
                 tablet,
@@ -173,6 +185,8 @@ def _wire(message: Message) -> _Wire:
                 message.data,
                 message.checksum,
                 message.done,
+                message.base,
+                message.next_key,
             )
 
 
@@ -208,9 +222,9 @@ def _message(wire: _Wire, sender: str, to: str) -> Message:
             )
         case _Offer():
             checkpoint = Checkpoint(wire.number, wire.version, wire.entry_epoch)
-            return Offer(sender, to, tablet, wire.epoch, checkpoint)
+            return Offer(sender, to, tablet, wire.epoch, checkpoint, wire.epoch_ends)
         case _Fetch():
-            return Fetch(sender, to, tablet, wire.number, wire.offset)
+            return Fetch(sender, to, tablet, wire.number, wire.offset, wire.base, wire.key)
         case _Piece():
             return Piece(
                 sender,
@@ -222,4 +236,6 @@ def _message(wire: _Wire, sender: str, to: str) -> Message:
                 wire.data,
                 wire.checksum,
                 wire.done,
+                wire.base,
+                wire.next_key,
             )

@@ -25,8 +25,10 @@ from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import Overloaded, StoreDamaged, TableDamaged, TabletDamaged
 from penncloud.store.lsm.manifest import TabletState
+from penncloud.store.lsm.transfer import ChangesWanted
 from penncloud.store.lsm.values import has_references
 from penncloud.store.replication.messages import (
+    Base,
     Checkpoint,
     Configuration,
     Message,
@@ -91,6 +93,8 @@ class ReplicaDriver:
         self._has_references = False
         # In async replication: entries of damaged data that may have been answered, and be nowhere else.
         self._unreplicated: Sequence[Entry] = ()
+        # Learners repeat their requests while these pieces are read.
+        self._reading: list[ReadPiece] = []
         self._has_ended = False
 
     # -- lifecycle ----------------------------------------------------------------------------
@@ -114,6 +118,7 @@ class ReplicaDriver:
         self._start(recovery, metadata, promised_until)
         self.tablet.damage = damage
         if recovery is None:
+            self.replica.state.parent = None if damage else self._find_parent()
             return
         if not self.uninitialized:
             try:
@@ -165,6 +170,17 @@ class ReplicaDriver:
             self._on_proposal,
         )
         self._has_references = any(map(has_references, entries))
+
+    def _find_parent(self) -> Base | None:
+        """Return the latest intact copy of a tablet that was split into this one without this server."""
+        engine, metadata = self._context.engine, self._context.metadata
+        found = []
+        for tablet in filter(engine.has, metadata):
+            state = engine.checkpoint_of(tablet)
+            is_parent = tablet != self.id and state.lo <= self.lo and self.hi <= state.hi
+            if is_parent and not (metadata[tablet].uninitialized or engine.damage(tablet)):
+                found.append(Base(tablet, state.version, state.entry_epoch))
+        return max(found, key=lambda base: base.version, default=None)
 
     def _restore(self, recovery: TabletRecovery) -> None:
         """Load the tablet's state from the engine. Raises CorruptTable."""
@@ -317,13 +333,23 @@ class ReplicaDriver:
         self._context.peers.send(message)
 
     async def _send_piece(self, wanted: ReadPiece) -> None:
-        context = self._context
-        piece = await context.transfers.read(
-            self.id,
-            wanted.number,
-            wanted.offset,
-            is_wanted=lambda: not self._has_ended and self.replica.is_offering(wanted.number),
-        )
+        if wanted in self._reading:
+            return
+        context, base, changes = self._context, wanted.base, None
+        if base is not None:
+            shared = self.replica.log.checkpoint_before(base.version, base.entry_epoch)
+            changes = ChangesWanted(base.tablet, base.version, shared, wanted.key)
+        self._reading.append(wanted)
+        try:
+            piece = await context.transfers.read(
+                self.id,
+                wanted.number,
+                wanted.offset,
+                lambda: not self._has_ended and self.replica.is_offering(wanted.number),
+                changes,
+            )
+        finally:
+            self._reading.remove(wanted)
         if piece is None:
             self.replica.on_checkpoint_deleted(wanted.to, wanted.number, context.clock.seconds())
             return
@@ -338,6 +364,8 @@ class ReplicaDriver:
                 piece.data,
                 piece.checksum,
                 piece.is_last,
+                base,
+                piece.next_key,
             )
         )
         self._schedule()
@@ -380,7 +408,7 @@ class ReplicaDriver:
             for piece in ready.stage:
                 await context.transfers.stage(self.id, piece)
             if ready.install is not None:
-                await self._install(ready.install)
+                await self._install(ready.stage[-1].source, ready.install)
         except (StoreDamaged, TableDamaged) as error:
             raise TabletDamaged(self.id, str(error)) from error
         if self.uninitialized and ready.entries:
@@ -388,14 +416,10 @@ class ReplicaDriver:
             return True
         return False
 
-    async def _install(self, checkpoint: Checkpoint) -> None:
+    async def _install(self, source: str, checkpoint: Checkpoint) -> None:
         """Replace the data by a received checkpoint."""
-        transfers = self._context.transfers
-        staged = transfers.staged(self.id)
-        if staged is None:
-            raise StoreDamaged("the received checkpoint is missing")
         await self._save_damaged()
-        recovery = await transfers.install(self.id, staged.source, checkpoint)
+        recovery = await self._context.transfers.install(self.id, source, checkpoint)
         if recovery.damaged:
             raise TabletDamaged(self.id, recovery.damaged)
         self._restore(recovery)

@@ -13,7 +13,7 @@ A replica that is missing in the file is uninitialized, because its earlier prom
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 import msgspec
@@ -58,6 +58,9 @@ class ReplicaMetadataFile:
 
     def __getitem__(self, tablet: int) -> ReplicaMetadata:
         return self._durable.get(tablet, ReplicaMetadata())
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._durable)
 
     def __contains__(self, tablet: int) -> bool:
         return tablet in self._durable

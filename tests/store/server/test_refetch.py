@@ -114,7 +114,7 @@ class DamageTests(ServersTestCase):
         self.assertEqual(rows, [b"only"])
 
     def test_damage_during_replacement(self) -> None:
-        """Damage of the old copy does not interrupt its replacement."""
+        """If the old copy is damaged while it gets changes, it is replaced once."""
         servers, other = self.replace_copy()
         servers.hosts[other].disk.slowdown = 2000.0
         self.flip(servers, other)
@@ -124,7 +124,7 @@ class DamageTests(ServersTestCase):
         servers.run(3)
         servers.hosts[other].disk.slowdown = 1.0
         self.wait_until_repaired(servers)
-        size = servers.node(other).engine.estimate(1).size_bytes
+        size = 100 * sum(map(len, ROWS))
         self.assertLess(servers.node(other)._context.transfers.received_bytes, 1.5 * size)
 
     def test_full_disk_after_replacement(self) -> None:
