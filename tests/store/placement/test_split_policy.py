@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.lsm.entry import PutEffect
+from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.placement.split_policy import SplitPolicy
 from penncloud.store.placement.tablets import HASH_SPACE
+from tests.store.lsm.machine import Machine
 
 MB, GB = 10**6, 10**9
 AUTOMATIC = SplitPolicy(0, 2**30)
@@ -38,6 +41,16 @@ class SplitPolicyTests(SynchronousTestCase):
 
     def test_merges_fit_into_a_small_reserve(self) -> None:
         self.assertEqual(tablets(5 * GB, policy=SplitPolicy(0, 250 * MB)), 32)
+
+    def test_cells_count_before_compression(self) -> None:
+        machine = Machine(options=EngineOptions(compression="zstd"))
+        machine.open()
+        machine.run(machine.engine.create_tablet(1, 0, HASH_SPACE))
+        machine.write(1, 1, *(PutEffect(b"%d" % n, b"c", bytes(1000)) for n in range(100)))
+        machine.run(machine.engine.checkpoint(1))
+        estimate = machine.engine.estimate(1)
+        self.assertLess(estimate.size_bytes, 20_000)
+        self.assertIn(estimate.cell_bytes, range(100_000, 105_000))
 
     def test_configured_size_wins(self) -> None:
         self.assertEqual(tablets(5 * GB, policy=SplitPolicy(50 * MB, 2**30)), 128)

@@ -226,15 +226,15 @@ class SplitTests(SplitCase):
         self.assertIn(last.version - 45, range(1, 13))
 
     def test_split_waits_for_a_copy(self) -> None:
-        servers = self.serve(transfer_bytes_per_s=10_000)
+        servers = self.serve(transfer_bytes_per_s=200_000)
         servers.kill("s3")
         servers.hosts["s3"].wipe()
-        rows = ROWS[:13]
-        for number, row in enumerate(rows):
-            if number == 9:
+        # Large values make the copy long, and hardly count for the split.
+        for number, size in enumerate([500_000] * 6 + [10_000] * 12):
+            if number == 13:
                 servers.hosts["s3"].start()
                 servers.run(1)
-            self.put(servers, row, Random(number).randbytes(10_000), number)
+            self.put(servers, ROWS[number], Random(number).randbytes(size), number)
         servers.until(lambda: len(servers.coordinator.tablets) > 1, 60)
         self.assertIn("s3", servers.coordinator.tablets[0].members)
 
